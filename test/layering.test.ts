@@ -115,6 +115,7 @@ test('only the listed modules spawn processes', async () => {
     'engine/identify.ts',
     'engine/network-cleanup.ts',
     'host/bridges.ts',
+    'host/convert-tpm.ts',
     'host/disk-facts.ts',
     'host/images.ts',
     'host/links.ts',

@@ -34,6 +34,7 @@ Recommends:     nftables
 Recommends:     pcs
 Suggests:       edk2-ovmf
 Suggests:       libvirt-client
+Suggests:       swtpm >= 0.7
 
 %description
 Kemari replicates a running virtual machine to a second host. If the first

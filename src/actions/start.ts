@@ -1,9 +1,10 @@
 import { mkdir, open, rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { monotonic } from '../common/clock.js';
 import { replicatedDisks, inspectDiskReplicas, sharedDisks } from '../config/replicated-disks.js';
 import { translate } from '../config/engine-spec.js';
-import { prepareNvram } from '../config/nvram-file.js';
-import { locateNvram, withNvram, type NvramStore } from '../config/nvram.js';
+import { locateStores, withStores, type DeviceStore } from '../config/device-store.js';
+import { prepareStore } from '../config/store-file.js';
 import { inspectConfig } from '../config/read-config.js';
 import { checkRequirements } from '../config/requirements.js';
 import { requireVm } from '../domain/read-domain.js';
@@ -15,6 +16,7 @@ import { writeExitReason } from '../pacemaker/exit-reason.js';
 import { bounded } from '../common/bounded.js';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
 import { libraryDir, type Environment, type ResourcePaths } from '../common/paths.js';
+import type { StoreName } from '../common/store-summary.js';
 import { writeAll } from '../common/write-all.js';
 import { withoutReplacedMedia } from '../state/changed-media.js';
 import { DurableStore } from '../state/durable-state.js';
@@ -105,18 +107,18 @@ async function startInstance(env: Environment, caller: 'action' | 'background'):
   const { allow_unfenced, boot_elsewhere } = values;
   await dropSupersededRestore(paths, node);
   const copied = replicatedDisks(vm, values);
-  const nvram = await locateNvram(vm, values);
-  const sharedNvram = nvram && nvram.mode !== 'replicated' ? [nvram.path] : [];
+  const stores = await locateStores(vm, values);
+  const sharedStores = stores.filter(({ mode }) => mode !== 'replicated').map(({ path }) => path);
   const launch = {
     version: 1,
     ...{ resource, node, peers, vm_uuid, log_level },
     ...{ allow_unfenced, boot_elsewhere },
     ...(chosen.local.length > 0 && { local_parameters: [...chosen.local] }),
     copies: await inspectDiskReplicas(vm, copied),
-    shared_disks: sharedDisks(vm, copied).concat(sharedNvram),
-    nvram: nvram && (await setUpNvram(nvram, paths)),
+    shared_disks: sharedDisks(vm, copied).concat(sharedStores),
+    ...(await setUpStores(stores, paths, env)),
   } as const;
-  await createRunDir(paths, launch, withNvram(spec, nvram, paths.state_dir));
+  await createRunDir(paths, launch, withStores(spec, stores, paths.state_dir));
   try {
     await writeSyncRecord(paths, { ...ends.listen, corosync_link, default_port });
     recordInitialParameters(paths.run_dir, withTexts(env, endpoints.texts));
@@ -171,11 +173,19 @@ async function runsAlready(paths: ResourcePaths, env: Environment, deadline: num
   return false;
 }
 
-/** Creates the NVRAM file if necessary. Only a replicated file restricts where the guest may boot. */
-async function setUpNvram(nvram: NvramStore, paths: ResourcePaths): Promise<Launch['nvram']> {
-  const summary = await prepareNvram(nvram, paths.state_dir);
-  if (nvram.mode !== 'replicated') return undefined;
-  return { summary, generation: (await new DurableStore(paths).load())?.generation ?? 0 };
+/** Creates the files of the device stores if necessary. Only a replicated file restricts where the guest may boot. */
+async function setUpStores(
+  stores: readonly DeviceStore[],
+  paths: ResourcePaths,
+  env: Environment,
+): Promise<Pick<Launch, StoreName>> {
+  const replicated: Pick<Launch, StoreName> = {};
+  for (const store of stores) {
+    const summary = await prepareStore(store, paths.state_dir, join(libraryDir(env), 'kemari-engine'));
+    if (store.mode !== 'replicated') continue;
+    replicated[store.name] = { summary, generation: (await new DurableStore(paths).load())?.generation ?? 0 };
+  }
+  return replicated;
 }
 
 async function createLogDir(path: string): Promise<void> {

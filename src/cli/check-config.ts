@@ -124,6 +124,7 @@ function describeVm(vm: Vm): string[] {
     ['QEMU', qemuOf(vm)],
     ['firmware', vm.firmware ?? 'SeaBIOS'],
     ...optionalRow('NVRAM', vm.nvram?.path),
+    ...optionalRow('TPM', vm.tpm && `${vm.tpm.model}, ${vm.tpm.path}`),
     ...bootRows(vm),
     ...vm.disks.map(diskRow),
     ...vm.cdroms.map(({ name, medium }): Row => [`CD-ROM ${name}`, medium ?? 'empty']),

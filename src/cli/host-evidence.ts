@@ -4,6 +4,7 @@ import { messageOf } from '../common/error.js';
 import { linuxBridgesOf, missingForPorts } from '../config/port-support.js';
 import { readVm } from '../config/read-config.js';
 import { checkSyncKey } from '../config/sync-key.js';
+import { checkSwtpm } from '../config/tpm-file.js';
 import type { HostEvidence, HostVm } from '../doctor/examine-host.js';
 import type { VmSettings } from '../doctor/settings.js';
 import { listBridges } from '../host/bridges.js';
@@ -79,6 +80,7 @@ async function inspect({ id, environment }: VmSettings, is_running: boolean): Pr
       ...{ id, is_running, config_error: undefined, memory_mib: vm.memory_mib },
       bridges: linuxBridgesOf(vm),
       port_problems: await missingForPorts(vm, hostProbes()),
+      tpm: vm.tpm && { problem: await checkSwtpm().then(() => null, messageOf) },
       reports_panic: vm.on_crash !== undefined || vm.guest_agent !== undefined,
     };
   } catch (error) {

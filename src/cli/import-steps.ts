@@ -64,6 +64,11 @@ export async function nextSteps({ vm, resource, path, allowed, bases, hadTpm }: 
   return [
     ...disks.map(({ disk, storage }) => adviceFor(disk, storage)),
     ...[...files].filter((file) => file !== undefined).map((file) => `Both nodes need an identical ${file}.`),
+    ...(vm.tpm
+      ? [
+          `Both nodes need swtpm. The first start takes the TPM state from ${vm.tpm.libvirt_directory} on either node.`,
+        ]
+      : []),
     'Shut the VM down, and delete its VirtualDomain resource if it has one.',
     'Undefine the libvirt domain on every node that has it, so that libvirt cannot start a second copy:',
     `  virsh undefine --keep-nvram${hadTpm ? ' --keep-tpm' : ''} ${shellWord(vm.name)}`,

@@ -6,7 +6,7 @@ import { dirname } from 'node:path';
  * Replaces a file atomically. Syncs the file and its directory, because rename(2) alone is not durable after a power
  * loss.
  */
-export async function writeDurably(path: string, content: string, mode: number): Promise<void> {
+export async function writeDurably(path: string, content: string | Uint8Array, mode: number): Promise<void> {
   await write(path, `${path}.new`, content, mode, () => rename(`${path}.new`, path));
 }
 

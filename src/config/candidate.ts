@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import * as v from 'valibot';
 import { AgentError } from '../common/error.js';
 import { nameOfSource } from '../domain/disk-source.js';
-import type { Disk, Vm } from '../domain/vm.js';
+import { TPM_MODELS, type Disk, type Vm } from '../domain/vm.js';
 import { digestDisk, readDiskFacts, type DiskLocation } from '../host/disk-facts.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
 import type { EngineSpec } from './engine-spec.js';
@@ -32,11 +32,14 @@ export function localDisksOfDomain({ disks }: Vm, values: Pick<ParameterValues, 
   });
 }
 
-/** The UEFI variables have their own rules; see fencing/promotion/nvram.ts. */
+/** The device stores have their own rules; see fencing/promotion/device-stores.ts. */
+const STORE_BUSES: readonly (string | undefined)[] = ['pflash', ...TPM_MODELS];
+
 export function localDisksOfSpec({ machine }: EngineSpec): LocalDisk[] {
   return machine.disks
     .filter(
-      (disk) => !disk.read_only && disk.bus !== 'pflash' && (disk.marks !== null || disk.assumed_shared),
+      (disk) =>
+        !disk.read_only && !STORE_BUSES.includes(disk.bus) && (disk.marks !== null || disk.assumed_shared),
     )
     .map(({ source, format, marks }) => ({ source, format, is_replicated: marks !== null }));
 }

@@ -1,7 +1,7 @@
 // The `machine` part of engine.json. The agent decides the hardware, and the engine adds the back ends.
 import * as v from 'valibot';
 import { port } from '../domain/port.js';
-import { CRASH_ACTIONS, NIC_MODELS, SCHEDULERS, WATCHDOG_ACTIONS } from '../domain/vm.js';
+import { CRASH_ACTIONS, NIC_MODELS, SCHEDULERS, TPM_MODELS, WATCHDOG_ACTIONS } from '../domain/vm.js';
 
 const properties = v.record(v.string(), v.string());
 const virtio = v.optional(v.picklist(['legacy', 'transitional', 'modern']));
@@ -54,7 +54,7 @@ export const machineSpec = v.strictObject({
         v.strictObject({ kind: v.literal('nbd'), host: v.string(), port: v.number(), export: v.string() }),
       ]),
       format,
-      bus: v.optional(v.picklist(['virtio', 'scsi', 'ide', 'pflash'])),
+      bus: v.optional(v.picklist(['virtio', 'scsi', 'ide', 'pflash', ...TPM_MODELS])),
       ...attachment,
       read_only: v.boolean(),
       serial: v.nullable(v.string()),

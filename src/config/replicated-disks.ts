@@ -1,23 +1,21 @@
 import { open } from 'node:fs/promises';
 import { AgentError } from '../common/error.js';
+import { STORE_NAMES, type StoreName } from '../common/store-summary.js';
 import { nameOfSource } from '../domain/disk-source.js';
 import type { Disk, Vm } from '../domain/vm.js';
 import { isUnwritten } from '../host/images.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
 
-/** The name of the UEFI variable store in `disk_mode`. The store does not count as a disk here; see nvram.ts. */
-export const NVRAM_NAME = 'nvram';
-
 /**
- * Names of the writable disks that are replicated.
+ * Names of the writable disks that are replicated. The device stores do not count as disks here; see device-store.ts.
  * @throws AgentError bad-parameter
  */
 export function replicatedDisks(
-  { disks, nvram }: Pick<Vm, 'disks'> & Partial<Pick<Vm, 'nvram'>>,
+  { disks, ...stores }: Pick<Vm, 'disks'> & Partial<Pick<Vm, StoreName>>,
   { config, disk_mode, boot_elsewhere }: Pick<ParameterValues, 'config' | 'disk_mode' | 'boot_elsewhere'>,
 ): ReadonlySet<string> {
   const named = typeof disk_mode === 'string' ? [] : [...disk_mode.keys()];
-  const known = [...disks.map(({ name }) => name), ...(nvram ? [NVRAM_NAME] : [])];
+  const known = [...disks.map(({ name }) => name), ...STORE_NAMES.filter((name) => stores[name])];
   const unknown = named.find((name) => !known.includes(name));
   if (unknown !== undefined) {
     const names = known.join(', ');

@@ -10,8 +10,9 @@ import { videoBios } from '../host/video-bios.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
 import { replicatedDisks } from './replicated-disks.js';
 import { STORAGE_DAEMON, qemuOf } from './engine-spec.js';
-import { checkNvram } from './nvram-file.js';
+import { checkNvram } from './store-file.js';
 import { checkSyncKey } from './sync-key.js';
+import { checkSwtpm } from './tpm-file.js';
 
 /** @throws AgentError missing-requirement if this host lacks a file that the VM needs, or the key is not private. */
 export async function checkRequirements(vm: Vm, values: ParameterValues): Promise<void> {
@@ -32,6 +33,7 @@ export async function checkRequirements(vm: Vm, values: ParameterValues): Promis
   for (const disk of vm.disks) await checkDisk(disk, copied.has(disk.name));
   if (!vm.disks.every(isRaw) || vm.nvram?.format === 'qcow2') await checkStorageDaemon();
   if (vm.nvram) await checkNvram(vm.nvram);
+  if (vm.tpm) await checkSwtpm();
   if (vm.video) await checkVideoFirmware();
   for (const script of [...values.monitor_scripts, ...values.host_scripts]) await checkScript(script);
   if (values.transport === 'tls') await checkSyncKey(values.key);

@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import { AgentError } from '../common/error.js';
 import { shellWord } from '../common/shell-word.js';
 import { descendants, type Element } from '../common/xml.js';
-import { isDevice } from '../config/nvram.js';
+import { isDevice } from '../config/device-store.js';
 import { fstabMountPoints, mountContaining, resolvePath } from '../host/mounts.js';
 import { pairsOf } from '../pacemaker/resources.js';
 import { cib } from '../pacemaker/tools.js';

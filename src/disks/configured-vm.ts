@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { resourceOfArgument } from '../actions/context.js';
 import { AgentError, quote } from '../common/error.js';
 import { libraryDir, pathsOf, type Environment, type ResourcePaths } from '../common/paths.js';
-import { locateNvram } from '../config/nvram.js';
+import { locateStores } from '../config/device-store.js';
 import { readVm } from '../config/read-config.js';
-import { NVRAM_NAME, replicatedDisks } from '../config/replicated-disks.js';
+import { replicatedDisks } from '../config/replicated-disks.js';
 import type { DiskFormat, DiskSource } from '../domain/disk-source.js';
 import type { Vm } from '../domain/vm.js';
 import { withTexts } from '../pacemaker/parameter-texts.js';
@@ -15,7 +15,7 @@ import { cib, nodeName } from '../pacemaker/tools.js';
 import { parametersInEffect } from './parameters-in-effect.js';
 
 export interface NamedDisk {
-  /** The target name in the domain XML, or `nvram`. */
+  /** The target name in the domain XML, `nvram` or `tpm`. */
   readonly name: string;
   readonly source: DiskSource;
   readonly format: DiskFormat;
@@ -68,10 +68,14 @@ async function namedDisks(vm: Vm, values: ParameterValues): Promise<NamedDisk[]>
   const disks = vm.disks.map(({ name, source, format, read_only }): NamedDisk => {
     return { name, source, format, read_only, is_replicated: replicated.has(name) };
   });
-  const nvram = await locateNvram(vm, values);
-  if (!nvram) return disks;
-  const { path, format, mode } = nvram;
-  const source = { kind: 'local', path } as const;
-  const is_replicated = mode === 'replicated';
-  return [...disks, { name: NVRAM_NAME, source, format, read_only: false, is_replicated }];
+  const stores = (await locateStores(vm, values)).map(({ name, path, format, mode }): NamedDisk => {
+    return {
+      name,
+      source: { kind: 'local', path },
+      format,
+      read_only: false,
+      is_replicated: mode === 'replicated',
+    };
+  });
+  return [...disks, ...stores];
 }

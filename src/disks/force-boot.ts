@@ -3,7 +3,8 @@ import { wallClock } from '../common/clock.js';
 import { eraOf } from '../common/era.js';
 import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
-import { NVRAM_NAME, inspectDiskReplicas } from '../config/replicated-disks.js';
+import { isStoreName } from '../common/store-summary.js';
+import { inspectDiskReplicas } from '../config/replicated-disks.js';
 import { raiseAdminEpoch } from '../pacemaker/admin-epoch.js';
 import type { ClusterView } from '../pacemaker/cluster-view.js';
 import { clusterView } from '../pacemaker/dc-query.js';
@@ -48,7 +49,7 @@ export async function forceBoot(vm: ConfiguredVm, isDryRun: boolean): Promise<Fo
 async function collectEvidence(vm: ConfiguredVm): Promise<ForceEvidence> {
   const { paths, node: me, values } = vm;
   const { resource } = paths;
-  const writable = vm.disks.filter(({ read_only, name }) => !read_only && name !== NVRAM_NAME);
+  const writable = vm.disks.filter(({ read_only, name }) => !read_only && !isStoreName(name));
   const replicated = new Set(writable.filter((disk) => disk.is_replicated).map(({ name }) => name));
   const stored = await new DurableStore(paths).load();
   const peer_disks = await peerStates(vm);

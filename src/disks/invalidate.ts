@@ -3,8 +3,8 @@ import { mkdir, rename, rm } from 'node:fs/promises';
 import type { DiskCheck } from '../actions/offline/check-disks.js';
 import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
-import { isDevice } from '../config/nvram.js';
-import { NVRAM_NAME, inspectDiskReplicas } from '../config/replicated-disks.js';
+import { isDevice, storesOf } from '../config/device-store.js';
+import { inspectDiskReplicas } from '../config/replicated-disks.js';
 import { clusterView } from '../pacemaker/dc-query.js';
 import { setPrivateAttribute } from '../pacemaker/tools.js';
 import { removeConstraint } from '../pacemaker/update-constraint.js';
@@ -57,7 +57,7 @@ export async function invalidate(vm: ConfiguredVm, force: boolean): Promise<Inva
   for (const { name } of disks)
     // Without a source, the blank disks must stay bootable for a new installation.
     await (source === null ? rm(bitmapPath(paths, name), { force: true }) : markInvalidated(paths, name));
-  if (disks.some(({ name }) => name === NVRAM_NAME)) await setNvramAside(vm);
+  await setStoresAside(vm, disks);
   await new DurableStore(paths).write({ ...initialState(vm.vm.uuid), owner: source });
   await clearRestoreMarker(paths);
   if (await isActiveHere(vm))
@@ -110,8 +110,11 @@ async function confirmSource(vm: ConfiguredVm, evidence: InvalidateEvidence): Pr
   }
 }
 
-/** Better UEFI variables on this node would keep the other node from booting. The next start uses the template. */
-async function setNvramAside({ vm: { nvram } }: ConfiguredVm): Promise<void> {
-  if (nvram?.template === undefined || isDevice(nvram.path) || !existsSync(nvram.path)) return;
-  await rename(nvram.path, `${nvram.path}.invalidated`);
+/** A better device store on this node would keep the other node from booting. The next start creates a new file. */
+async function setStoresAside({ vm }: ConfiguredVm, discarded: readonly NamedDisk[]): Promise<void> {
+  for (const store of storesOf(vm)) {
+    const isReplaceable = !isDevice(store.path) && (store.name === 'tpm' || store.template !== undefined);
+    if (isReplaceable && discarded.some(({ name }) => name === store.name) && existsSync(store.path))
+      await rename(store.path, `${store.path}.invalidated`);
+  }
 }

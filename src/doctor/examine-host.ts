@@ -15,6 +15,8 @@ export interface HostVm {
   /** What the VM's interfaces lack here, apart from Linux bridges. Each message ends with its remedy. */
   readonly port_problems?: readonly string[];
   readonly reports_panic: boolean;
+  /** Defined if the guest has a TPM. `problem`: why swtpm cannot be used. */
+  readonly tpm?: { readonly problem: string | null } | undefined;
   /** libvirt's definition of the same guest. `is_config`: the resource uses that very file. */
   readonly libvirt?: (DefinedDomain & { readonly is_config: boolean }) | undefined;
 }
@@ -57,6 +59,7 @@ export function examineHost(host: HostEvidence): readonly Finding[] {
     ...about('sync key', examineKeys(host)),
     ...host.links.map((link) => ({ about: `sync link to ${link.peer}`, ...examineLink(link) })),
     ...host.vms.flatMap((vm) => about(`domain of ${vm.id}`, examineDomain(vm))),
+    ...host.vms.flatMap((vm) => about(`TPM of ${vm.id}`, examineTpm(vm))),
     ...host.vms.flatMap((vm) => about(`libvirt definition of ${vm.id}`, examineLibvirt(vm))),
   ];
 }
@@ -167,13 +170,18 @@ function examineDomain({ config_error, reports_panic }: HostVm): Result[] {
   ];
 }
 
-function examineLibvirt({ id, libvirt }: HostVm): Result[] {
+function examineTpm({ tpm }: HostVm): Result[] {
+  if (!tpm) return [];
+  return [tpm.problem === null ? good('swtpm is installed') : bad(tpm.problem, 'install swtpm 0.7 or later')];
+}
+
+function examineLibvirt({ id, libvirt, tpm }: HostVm): Result[] {
   if (!libvirt) return [];
   const { name, file, autostarts, is_config } = libvirt;
   const starter = autostarts
     ? 'libvirt autostarts it at the next boot, which starts'
     : 'virsh start would start';
-  const undefine = `virsh undefine --keep-nvram ${shellWord(name)}`;
+  const undefine = `virsh undefine --keep-nvram${tpm ? ' --keep-tpm' : ''} ${shellWord(name)}`;
   return [
     {
       verdict: autostarts ? 'bad' : 'weak',

@@ -1,4 +1,5 @@
 import { readDevices } from './devices/devices.js';
+import { readTpm } from './devices/tpm.js';
 import type { ElementReader } from './element-reader.js';
 import { checkHardwareVersion } from './hardware-version.js';
 import { readClock } from './machine/clock.js';
@@ -46,9 +47,11 @@ function readMemory(domain: ElementReader): number | undefined {
 }
 
 /** Applies the limits of native/src/limits.rs. */
-function checkLimits(element: ElementReader, { disks, nvram, cdroms, devices, options }: Vm): void {
+function checkLimits(element: ElementReader, { disks, nvram, tpm, cdroms, devices, options }: Vm): void {
+  const stores = [...(nvram ? ['<nvram>'] : []), ...(tpm ? ['<tpm>'] : [])];
+  const including = stores.length === 0 ? '' : ` including ${stores.join(' and ')}`;
   for (const [what, count, most] of [
-    [nvram ? 'disks including <nvram>' : 'disks', disks.length + (nvram ? 1 : 0), DISKS_MAX],
+    [`disks${including}`, disks.length + stores.length, DISKS_MAX],
     ['CD-ROM drives', cdroms.length, LAYOUT_ENTRIES_MAX],
     ['controllers and other devices', devices.length, LAYOUT_ENTRIES_MAX],
     ['machine options and OEM strings', options.length, LAYOUT_ENTRIES_MAX],
@@ -99,11 +102,13 @@ export function readRoot(
   };
   const host_tuning = readHostTuning(domain, machine.vcpus);
   if (!hardware) return undefined;
+  const tpm = readTpm(devices.child('tpm'), machine.uuid);
   const vm = {
     ...machine,
     ...hardware.vm,
     devices: settings.devices,
     options: settings.options,
+    ...(tpm && { tpm }),
     ...(host_tuning && { host_tuning }),
   };
   checkLimits(devices, vm);

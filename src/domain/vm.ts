@@ -2,6 +2,7 @@ import type { DiskFormat, DiskSource } from './disk-source.js';
 import type { Port } from './port.js';
 
 export const NIC_MODELS = ['virtio', 'e1000', 'e1000e', 'rtl8139', 'pcnet'] as const;
+export const TPM_MODELS = ['tpm-crb', 'tpm-tis'] as const;
 export const WATCHDOG_ACTIONS = ['reset', 'shutdown', 'poweroff', 'pause', 'inject-nmi', 'none'] as const;
 export const CRASH_ACTIONS = ['destroy', 'restart', 'preserve'] as const;
 export const SCHEDULERS = ['batch', 'idle', 'fifo', 'rr'] as const;
@@ -33,6 +34,8 @@ export interface Vm {
   /** Absent for a raw image. */
   readonly firmware_format?: 'qcow2';
   readonly nvram: Nvram | undefined;
+  /** Absent if the guest has none. */
+  readonly tpm?: Tpm;
   /** Without a kernel, the guest boots from its drives. */
   readonly kernel: string | undefined;
   readonly initrd: string | undefined;
@@ -112,6 +115,17 @@ export interface Nvram {
   readonly path: string;
   readonly template: string | undefined;
   readonly format: DiskFormat;
+}
+
+/** An emulated TPM 2.0. */
+export interface Tpm {
+  readonly model: (typeof TPM_MODELS)[number];
+  /** The TPM state file. */
+  readonly path: string;
+  /** Where libvirt keeps the state. Kemari imports it until the guest has run from the file. */
+  readonly libvirt_directory: string;
+  /** The default locations, if <source> replaces them. */
+  readonly defaults?: Pick<Tpm, 'path' | 'libvirt_directory'>;
 }
 
 export interface NetworkInterface extends Attachment {

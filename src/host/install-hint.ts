@@ -7,6 +7,7 @@ const PACKAGES = {
   nftables: ['nftables', 'nftables'],
   openvswitch: ['openvswitch-switch', 'openvswitch'],
   video_bios: ['seabios', 'seavgabios-bin'],
+  swtpm: ['swtpm', 'swtpm'],
 } as const;
 
 /** The command that installs a requirement on this host. */

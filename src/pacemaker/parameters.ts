@@ -179,8 +179,8 @@ confirmed outdated, stopped or fenced. 0 disables this timeout; the buffer limit
 local NBD server. With "replicated", each node has its own copy with the same path and size, and Kemari writes to both
 copies. The VM is protected only when the copies are in sync. After an outage, Kemari copies only the differences. To
 set the mode per disk, use "vda:replicated;vdb:shared". Read-only disks must be identical on all nodes.
-The UEFI NVRAM file is shared if it is on shared storage, and replicated otherwise. To override this, add
-"nvram:shared" or "nvram:replicated" to the list.`,
+The UEFI NVRAM file and the TPM state file are shared if they are on shared storage, and replicated otherwise. To
+override this, add "nvram" or "tpm" to the list, as in "nvram:shared".`,
   }),
   flush: parameter({
     kind: oneOf('strict', 'memory'),
@@ -249,7 +249,7 @@ check-config --allow-qemu-commandline FILE" to list the rejected arguments. If f
     long: `Determines where a guest restarts if its node fails while it has no replica. Its memory is lost, so it
 boots from its disks. If false, the guest boots on the failed node when that node returns. If true, it boots on
 another node once the failed node is fenced. This requires shared storage.
-With a replicated NVRAM file, the other node boots with the UEFI variables of its last complete sync.`,
+With a replicated NVRAM or TPM state file, the other node boots with the copy of its last complete sync.`,
   }),
   monitor_scripts: parameter({
     kind: paths('/etc/kemari/vm1-web /etc/kemari/vm1-db', 16),

@@ -32,6 +32,7 @@ const SUPPORTED: Readonly<Record<string, string>> = {
   'port-isolation': 'devices/interface/port',
   vlan: 'devices/interface/vlan',
   virtualport: 'devices/interface/virtualport',
+  tpm: 'devices/tpm',
 } satisfies Partial<Record<RefusedFeature, string>>;
 
 function removal(line: number, subject: string, feature: string): Finding {

@@ -1,8 +1,11 @@
-import type { NvramSummary } from '../config/nvram-file.js';
+import { STORE_CONTENTS, type StoreSummaries, type StoreSummary } from '../common/store-summary.js';
 import type { DurableState, ReplicationState } from './durable-state.js';
 
-/** The node state attribute: `GENERATION:OWNER|-:SYNC:ROLE[:NVRAM]`. */
-export interface NodeState {
+/**
+ * The node state attribute: `GENERATION:OWNER|-:SYNC:ROLE[:NVRAM][:tpm,TPM]`. The last parts describe the replicated device
+ * stores, each as `CONTENTS,MTIME,DIGEST`.
+ */
+export interface NodeState extends StoreSummaries {
   readonly generation: number;
   readonly owner: string | null;
   /** `blank`: no guest has run, and the node's replicated disks are empty. */
@@ -13,8 +16,6 @@ export interface NodeState {
    * - `stopped`: no supervisor runs there, so the node cannot learn of a newer generation.
    */
   readonly role: 'primary' | 'replica' | 'secondary' | 'stopped';
-  /** Only for a VM with replicated UEFI variables: `CONTENTS,MTIME,DIGEST`. */
-  readonly nvram?: NvramSummary;
 }
 
 export function nodeStateAttribute(resource: string): string {
@@ -35,30 +36,40 @@ export function formatNodeState(
   { generation, owner, sync }: DurableState,
   role: NodeState['role'],
   blank_disks = false,
-  nvram?: NvramSummary,
+  { nvram, tpm }: StoreSummaries = {},
 ): string {
-  const suffix = nvram ? `:${nvram.contents},${nvram.modified_s},${nvram.digest}` : '';
+  const suffix = formatSummary(':', nvram) + formatSummary(':tpm,', tpm);
   return `${generation}:${owner ?? '-'}:${blank_disks && sync === 'none' ? 'blank' : sync}:${role}${suffix}`;
+}
+
+function formatSummary(prefix: string, summary: StoreSummary | undefined): string {
+  return summary ? `${prefix}${summary.contents},${summary.modified_s},${summary.digest}` : '';
 }
 
 /** The published state of each peer, or undefined if it is unknown. */
 export type NodeStates = ReadonlyMap<string, NodeState | undefined>;
 
+const SUMMARY = `((?:${STORE_CONTENTS.join('|')}),\\d{1,15},[0-9a-f]{1,16})`;
+const NODE_STATE = new RegExp(
+  '^(\\d{1,15}):([^:]+):(none|blank|unknown|protected|solo|outdated|clean):(primary|replica|secondary|stopped)' +
+    `(?::${SUMMARY})?(?::tpm,${SUMMARY})?$`,
+);
+
+function parseSummary(text: string): StoreSummary {
+  const [contents, modified, digest = ''] = text.split(',');
+  return { contents: contents as StoreSummary['contents'], modified_s: Number(modified), digest };
+}
+
 /** @returns undefined if the attribute is missing or malformed */
 export function parseNodeState(text: string | undefined): NodeState | undefined {
-  const match =
-    /^(\d{1,15}):([^:]+):(none|blank|unknown|protected|solo|outdated|clean):(primary|replica|secondary|stopped)(?::(template|variables|boot-entries),(\d{1,15}),([0-9a-f]{1,16}))?$/.exec(
-      text ?? '',
-    );
+  const match = NODE_STATE.exec(text ?? '');
   if (!match) return undefined;
-  const [contents, modified, digest] = match.slice(5);
   return {
     generation: Number(match[1]),
     owner: match[2] === '-' ? null : (match[2] ?? null),
     sync: match[3] as NodeState['sync'],
     role: match[4] as NodeState['role'],
-    ...(digest !== undefined && {
-      nvram: { contents: contents as NvramSummary['contents'], modified_s: Number(modified), digest },
-    }),
+    ...(match[5] !== undefined && { nvram: parseSummary(match[5]) }),
+    ...(match[6] !== undefined && { tpm: parseSummary(match[6]) }),
   };
 }

@@ -2,11 +2,14 @@ import { mkdir, readFile, readdir, rename, rm, writeFile } from 'node:fs/promise
 import { join, basename, dirname } from 'node:path';
 import * as v from 'valibot';
 import { engineSpec, type EngineSpec } from '../config/engine-spec.js';
-import { nvramSummary } from '../config/nvram-file.js';
 import { logLevels } from '../common/log-level.js';
 import { AgentError, messageOf, quote, systemCodeOf } from '../common/error.js';
 import type { ResourcePaths } from '../common/paths.js';
+import { storeSummary } from '../common/store-summary.js';
 import { requireNoRestore } from './restore-marker.js';
+
+/** This node's copy of a replicated device store at start, and the generation in state.json at that time. */
+const storeAtStart = v.strictObject({ summary: storeSummary, generation: v.number() });
 
 /** The runtime configuration in launch.json. `start` writes it, and the supervisor updates it until `stop`. */
 const launchRecord = v.strictObject({
@@ -29,8 +32,8 @@ const launchRecord = v.strictObject({
   blank_disks: v.optional(v.boolean()),
   /** Paths and NBD addresses of the writable shared disks. */
   shared_disks: v.optional(v.array(v.string()), []),
-  /** This node's copy of replicated UEFI variables at start, and the generation in state.json at that time. */
-  nvram: v.optional(v.strictObject({ summary: nvramSummary, generation: v.number() })),
+  nvram: v.optional(storeAtStart),
+  tpm: v.optional(storeAtStart),
 });
 export type Launch = v.InferOutput<typeof launchRecord>;
 

@@ -9,7 +9,7 @@ import { identifyStorage } from '../engine/identify.js';
 import { readSpec } from './launch.js';
 
 export interface TargetDisk {
-  /** The target name in the domain XML, or `nvram`. */
+  /** The target name in the domain XML, `nvram` or `tpm`. */
   readonly name: string;
   readonly source: DiskSource;
 }

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
 import { replicatedDisks } from '../../src/config/replicated-disks.js';
-import { checkNvram, prepareNvram, summarizeNvram } from '../../src/config/nvram-file.js';
-import { locateNvram, type NvramStore } from '../../src/config/nvram.js';
+import { locateStores, type DeviceStore } from '../../src/config/device-store.js';
+import { checkNvram, prepareStore, summarizeStore } from '../../src/config/store-file.js';
 import type { Disk } from '../../src/domain/vm.js';
 import { isSharedFileSystem } from '../../src/host/mounts.js';
 import { readParameters } from '../../src/pacemaker/parameters.js';
@@ -19,9 +19,17 @@ async function setUp(name = 'vm1_VARS.fd') {
   onTestFinished(() => rm(folder, { recursive: true }));
   const template = join(folder, 'template.fd');
   await writeFile(template, TEMPLATE);
-  const nvram: NvramStore = { path: join(folder, name), template, format: 'raw', mode: 'replicated' };
+  const nvram = {
+    name: 'nvram',
+    path: join(folder, name),
+    template,
+    format: 'raw',
+    mode: 'replicated',
+  } as const;
   return { folder, template, nvram };
 }
+
+const prepareNvram = (nvram: DeviceStore, folder: string) => prepareStore(nvram, folder, 'kemari-engine');
 
 const parameters = (disk_mode: string) =>
   readParameters({ OCF_RESKEY_config: '/etc/kemari/vm1.xml', OCF_RESKEY_disk_mode: disk_mode });
@@ -38,7 +46,7 @@ test.each([
   const { nvram } = await setUp('missing/vm1_VARS.fd');
   const disk = { name: 'vda', source: { kind: 'local', path }, read_only: false } as Disk;
   const [vm, values] = [{ nvram, disks: [disk] }, parameters(disk_mode)];
-  expect(await locateNvram(vm, values)).toMatchObject({ mode });
+  expect(await locateStores(vm, values)).toMatchObject([{ mode }]);
   expect(replicatedDisks(vm, values).has('nvram')).toBe(false);
 });
 
@@ -56,7 +64,7 @@ test('a missing file is created, and stays the oldest copy after a firmware upda
   expect(await prepareNvram(nvram, folder)).toMatchObject({ contents: 'template' });
   expect(await readFile(nvram.path)).toEqual(TEMPLATE);
   await writeFile(template, Buffer.alloc(4096, 'updated'));
-  expect(await summarizeNvram(nvram)).toMatchObject({ contents: 'variables', modified_s: 1 });
+  expect(await summarizeStore(nvram)).toMatchObject({ contents: 'variables', modified_s: 1 });
 });
 
 test.each([0, 4096, 8192])(

@@ -21,7 +21,7 @@ const onMacvtap = (xml: string): string =>
 const rng = (xml: string): string => `<rng model='virtio'>${xml}</rng>`;
 
 const DROPPABLE_SAMPLES: Record<string, string> = {
-  tpm: withDevices("<tpm model='tpm-crb'><backend type='emulator'/></tpm>"),
+  tpm: withDevices("<tpm model='tpm-tis'><backend type='emulator' version='1.2'/></tpm>"),
   hostdev: withDevices("<hostdev mode='subsystem'/>"),
   filesystem: withDevices("<filesystem><driver type='virtiofs'/></filesystem>"),
   smartcard: withDevices("<smartcard mode='host'/>"),

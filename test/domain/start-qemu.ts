@@ -4,7 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { pathsOf } from '../../src/common/paths.js';
-import { withNvram } from '../../src/config/nvram.js';
+import { storesOf, withStores } from '../../src/config/device-store.js';
+import { TPM_FILE_BYTES } from '../../src/config/tpm-file.js';
 import type { DiskFormat } from '../../src/domain/disk-source.js';
 import type { Vm } from '../../src/domain/vm.js';
 import { withEngine } from '../../src/engine/client.js';
@@ -28,8 +29,11 @@ async function withScratchBackends(vm: Vm, folder: string): Promise<Vm> {
   };
   const nvram = vm.nvram && { ...vm.nvram, path: join(folder, 'nvram') };
   if (nvram) await copyFile(NVRAM_TEMPLATE, nvram.path);
+  const tpm = vm.tpm && { ...vm.tpm, path: join(folder, 'tpm') };
+  if (tpm) await writeFile(tpm.path, Buffer.alloc(TPM_FILE_BYTES));
   return {
     ...vm,
+    ...(tpm && { tpm }),
     accel: 'tcg',
     memory_mib: 128,
     emulator: undefined,
@@ -58,9 +62,9 @@ export async function startQemu(domain: Vm): Promise<EngineStatus> {
   const paths = pathsOf('vm1', { KEMARI_RUN_DIR: folder, KEMARI_STATE_DIR: folder, KEMARI_LOG_DIR: folder });
   await mkdir(paths.run_dir, { mode: 0o700 });
   const vm = await withScratchBackends(domain, folder);
-  const spec = withNvram(
+  const spec = withStores(
     specOf(vm, paths, join(PROJECT, 'dist')),
-    vm.nvram && { ...vm.nvram, mode: 'shared' },
+    storesOf(vm).map((store) => ({ ...store, mode: 'shared' })),
     folder,
   );
   await writeFile(paths.spec, JSON.stringify({ ...spec, supervisor: null }));

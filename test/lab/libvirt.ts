@@ -10,6 +10,8 @@ export const LIBVIRT_URI = 'qemu:///system';
 /** Disables the features that need the real machine's users, cgroups or daemons. */
 const QEMU_CONF = `user = "root"
 group = "root"
+swtpm_user = "root"
+swtpm_group = "root"
 dynamic_ownership = 0
 remember_owner = 0
 security_driver = "none"

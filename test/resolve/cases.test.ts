@@ -27,6 +27,7 @@ const ACCEPTED = {
   nwfilter: ['ip-learning'],
   'ovs-vlan': [],
   'rate-limits': ['rate-limit'],
+  tpm: [],
   'virtio-console-only': [],
   'vnc-on-address': ['video', 'no-password', 'loopback-only'],
 };
@@ -38,7 +39,6 @@ const REFUSED = {
   'disk-luks': ['luks-image'],
   'disk-rbd': ['storage-protocol'],
   'drop-moves-nic': ['filesystem'],
-  tpm: ['tpm'],
   'two-networks-one-bridge': ['libvirt-network'],
   'usb-readonly-disk': ['read-only-bus'],
   'vnc-password': ['graphics-password'],
@@ -68,6 +68,13 @@ test('the interface stays on its bus when a share is dropped', async () => {
     { properties: { id: 'pci.1' } },
     { properties: { id: 'pci.2' } },
   ]);
+});
+
+test('a TPM is kept unless it is dropped', async () => {
+  expect((await imported('tpm')).vm?.tpm).toMatchObject({ model: 'tpm-crb' });
+  const { vm, changes } = await imported('tpm', { drop: ['tpm'] });
+  expect([vm?.name, vm?.tpm]).toEqual([expect.any(String), undefined]);
+  expect(textOf(changes)).toContain('removed <tpm> (--drop tpm): the guest loses its TPM');
 });
 
 test('each network gets its own --bridge option', async () => {

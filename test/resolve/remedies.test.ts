@@ -52,6 +52,10 @@ const EDITS: Partial<Record<RefusedFeature, readonly [string, ...Edit[]]>> = {
     ['vm2.qcow2', 'new.qcow2', 'write the new path'],
     remove('encryption', 'remove this element'),
   ],
+  'tpm-encryption': [
+    withDevices("<tpm><backend type='emulator'><encryption secret='x'/></backend></tpm>"),
+    remove('encryption', 'then remove it'),
+  ],
   'data-file': [inSource('<dataStore/>'), remove('dataStore', 'remove this element')],
   'image-format': [withDevices(disk('vda', "<driver type='vmdk'/>")), write("'vmdk'", "'raw'")],
   'disk-bus': [

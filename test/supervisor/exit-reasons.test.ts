@@ -117,6 +117,12 @@ test.each<[cause: string, remedy: string, reason: string]>([
     plan('0:-:none:secondary', template),
   ],
   ['are unknown', 'install its XML and refresh the resource', plan(undefined, template)],
+  [
+    'has a newer TPM state',
+    'state file here and enable it',
+    plan('0:-:none:secondary', { tpm: template.nvram }),
+  ],
+  ['is unknown', 'the same XML and a Kemari release after 0.2.0', plan(undefined, { tpm: template.nvram })],
   ['may boot it independently', `start ${PEER}`, plan(`${GENERATION}:${PEER}:clean:stopped`)],
   ['is outdated since', `start ${PEER}`, plan(undefined, { durable: outdated })],
   ['may have newer state', `start ${PEER}, or use kemari force-boot`, plan(undefined)],

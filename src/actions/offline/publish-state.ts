@@ -11,13 +11,14 @@ import {
 import { bounded } from '../../common/bounded.js';
 import { limits } from '../../common/limits.js';
 import type { Environment, ResourcePaths } from '../../common/paths.js';
+import type { StoreSummaries } from '../../common/store-summary.js';
 import {
   replicatedDisks,
   inspectDiskReplicas,
   type DiskReplicaState,
 } from '../../config/replicated-disks.js';
-import { summarizeNvram, type NvramSummary } from '../../config/nvram-file.js';
-import { locateNvram } from '../../config/nvram.js';
+import { locateStores } from '../../config/device-store.js';
+import { summarizeStore } from '../../config/store-file.js';
 import { readVm } from '../../config/read-config.js';
 import { BANNED } from '../../supervisor/cluster/score-attribute.js';
 import { decideScore } from '../../fencing/promotion/score.js';
@@ -81,7 +82,7 @@ async function publish(
   // If the configuration or the disks are unavailable, assume that disk replicas hold data.
   const known = durable ?? initialState('', await copiesHere(env).catch(() => 'written' as const));
   // After a guest has run, a stop must not touch its storage, which may hang.
-  const nvram = when === 'probe' || isNew(known) ? await nvramHere(env).catch(() => undefined) : undefined;
+  const stores = when === 'probe' || isNew(known) ? await storesHere(env).catch(() => ({})) : {};
   // A peer takes a node state without a candidate as a node without data.
   if (when === 'probe') await publishDisks(paths, env, node, known);
   // This precedes the node state, so that `kemari invalidate` never sees the state without it.
@@ -91,7 +92,7 @@ async function publish(
   await setPrivateAttribute(
     nodeStateAttribute(paths.resource),
     node,
-    formatNodeState(known, 'stopped', false, nvram),
+    formatNodeState(known, 'stopped', false, stores),
   );
   // Do not delay or disturb a possible failover. After a clean shutdown, none is in progress.
   const affectsPlacement = !isNew(known) && (when === 'probe' || known.sync === 'clean');
@@ -135,11 +136,12 @@ async function copiesHere(env: Environment): Promise<DiskReplicaState> {
   return await inspectDiskReplicas(vm, replicatedDisks(vm, values));
 }
 
-async function nvramHere(env: Environment): Promise<NvramSummary | undefined> {
+async function storesHere(env: Environment): Promise<StoreSummaries> {
   const values = readParameters(env);
   const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
-  const nvram = await locateNvram(vm, values);
-  return nvram?.mode === 'replicated' ? await summarizeNvram(nvram) : undefined;
+  const replicated = (await locateStores(vm, values)).filter(({ mode }) => mode === 'replicated');
+  const entries = replicated.map(async (store) => [store.name, await summarizeStore(store)] as const);
+  return Object.fromEntries(await Promise.all(entries));
 }
 
 /**

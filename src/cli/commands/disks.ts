@@ -13,7 +13,7 @@ export const diskCommands: readonly Command[] = [
     name: 'backup',
     summary: 'Back up the disks of a running guest',
     description:
-      'Copy all disks, the UEFI variables and the domain XML at one acknowledged checkpoint. The guest keeps running and stays protected. Run this on the node that runs the guest. If the guest has an agent, its file systems are frozen briefly at the end. An incremental backup builds on the newest backup of the VM in the same parent directory. If the changes since then are unknown, the command says so and makes a full backup.',
+      'Copy all disks, the UEFI variables, the TPM state and the domain XML at one acknowledged checkpoint. The guest keeps running and stays protected. Run this on the node that runs the guest. If the guest has an agent, its file systems are frozen briefly at the end. An incremental backup builds on the newest backup of the VM in the same parent directory. If the changes since then are unknown, the command says so and makes a full backup.',
     kind: 'operator',
     arguments: [
       { name: 'resource', required: true, summary: 'Resource whose guest runs on this node' },
@@ -54,7 +54,7 @@ export const diskCommands: readonly Command[] = [
     name: 'restore',
     summary: 'Overwrite the disks of a stopped VM with a backup',
     description:
-      'Overwrite the writable disks and the UEFI variables of a stopped VM with a backup. The command first verifies the checksums, also of the earlier backups that an incremental backup needs. The guest next boots on this node, and the other node receives a full copy of each replicated disk. The domain XML stays unchanged.',
+      'Overwrite the writable disks, the UEFI variables and the TPM state of a stopped VM with a backup. The command first verifies the checksums, also of the earlier backups that an incremental backup needs. The guest next boots on this node, and the other node receives a full copy of each replicated disk. The domain XML stays unchanged.',
     kind: 'operator',
     arguments: [
       { name: 'resource', required: true, summary: 'Resource that is stopped on all nodes' },
@@ -76,6 +76,21 @@ export const diskCommands: readonly Command[] = [
         },
         env,
       ),
+  },
+  {
+    name: 'export-tpm',
+    summary: 'Return the TPM state of a stopped VM to libvirt',
+    description:
+      "Write the TPM state of a stopped VM to libvirt's state directory, so that libvirt can run the guest again. Run this on the node that ran the guest last. The command keeps libvirt's earlier state under another name, and leaves Kemari's state unchanged.",
+    kind: 'operator',
+    arguments: [{ name: 'resource', required: true, summary: 'Resource that is stopped on all nodes' }],
+    examples: [['kemari export-tpm vm1', 'Run after pcs resource disable vm1-clone --wait']],
+    codes: [
+      [0, 'The state is exported.'],
+      [1, 'The command was refused or failed.'],
+    ],
+    run: async (env, given) =>
+      (await import('../export-tpm.js')).exportTpmCommand(given.arguments[0] ?? '', env),
   },
   {
     name: 'verify',

@@ -61,7 +61,7 @@ export const setupCommands: readonly Command[] = [
       {
         name: 'drop',
         value: 'KIND[,KIND]',
-        summary: 'Remove a refused feature, such as tpm or hostdev. Each refusal names its kind. Repeatable.',
+        summary: 'Remove a feature, such as hostdev or tpm. Each refusal names its kind. Repeatable.',
       },
     ],
     switches: [

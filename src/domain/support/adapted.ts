@@ -19,6 +19,10 @@ export const ADAPTED = {
     paths: 'devices/disk/{iotune,throttlefilters}',
     effect: 'ignored: the guest runs without this rate limit',
   },
+  'tpm-setup': {
+    paths: 'devices/tpm/backend/{active_pcr_banks,profile}',
+    effect: "ignored: an imported TPM keeps its PCR banks and profile, and a new one has swtpm's defaults",
+  },
   'disk-tuning': {
     paths: 'devices/disk/driver/* devices/disk/source/{reconnect,timeout,readahead}',
     effect: 'ignored: the engine controls caching and queues, and passes discards on',

@@ -3,10 +3,16 @@ import type { RefusedRow } from './row.js';
 /** Settings that Kemari cannot protect, or that it cannot ignore without harm. */
 export const REFUSED = {
   tpm: {
-    paths: 'devices/tpm',
-    consequence: 'its state is not replicated, and without it the guest loses its sealed keys',
-    remedy: 'turn off TPM disk unlocking in the guest (BitLocker, LUKS), then remove it',
+    xml: 'A `<tpm>` of version 1.2, or with a back end other than `emulator`',
+    consequence: 'Kemari replicates only an emulated TPM 2.0',
+    remedy:
+      "turn off TPM disk unlocking in the guest (BitLocker, LUKS), then use <backend type='emulator' version='2.0'/> or remove it",
     isDroppable: true,
+  },
+  'tpm-encryption': {
+    paths: 'devices/tpm/backend/encryption',
+    consequence: 'Kemari cannot read an encrypted TPM state',
+    remedy: 'decrypt the state as "Encrypted state" in docs/tpm.md describes, then remove it',
   },
   hostdev: {
     xml: 'Passthrough `<interface>` and `<input>`',

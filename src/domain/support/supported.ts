@@ -123,6 +123,12 @@ export const SUPPORTED: readonly SupportedRow[] = [
     xml: '`<rng>`',
     details: 'One virtio device with `/dev/urandom`, `/dev/random` or `builtin`, and an optional `<rate>`.',
   },
+  {
+    xml: '`<tpm>`',
+    paths: 'devices/tpm/backend/{@persistent_state,@debug}',
+    details:
+      "`tpm-crb` or `tpm-tis`, with the `emulator` back end and version 2.0. `<source type='dir'>` moves its state. The state is replicated, and counts as one disk. See [TPM](tpm.md).",
+  },
   { xml: '`<watchdog>`', details: `\`i6300esb\`, or \`itco\` on q35. Actions: ${list(WATCHDOG_ACTIONS)}.` },
   { xml: '`<panic>`', details: '`isa`, `pvpanic` or `hyperv`.' },
   {

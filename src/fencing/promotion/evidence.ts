@@ -1,5 +1,5 @@
 import type { EngineStatus } from '../../engine/messages.js';
-import type { NvramEvidence } from './nvram.js';
+import type { StoreEvidence } from './device-stores.js';
 
 /** The facts about the disks that generations do not cover. */
 export interface BootEvidence {
@@ -14,7 +14,7 @@ export interface BootEvidence {
 }
 
 /** What a node knows about itself and its peers without reading the CIB. */
-export interface NodeEvidence extends NvramEvidence {
+export interface NodeEvidence extends StoreEvidence {
   readonly me: string;
   readonly engine: Pick<EngineStatus, 'role' | 'state'> &
     Partial<Pick<EngineStatus, 'swap_generation' | 'half_copies' | 'sync_progress'>>;

@@ -8,7 +8,7 @@ import { limits } from '../../common/limits.js';
 import type { BootWatch } from '../boot/boot-watch.js';
 import type { AttributeReconciler } from './attribute-reconciler.js';
 import type { Phase } from '../health/decide-monitor.js';
-import { currentNvram } from '../../fencing/promotion/nvram.js';
+import { currentStores } from '../../fencing/promotion/device-stores.js';
 import { decideScore } from '../../fencing/promotion/score.js';
 import { scoreAttributeValue } from './score-attribute.js';
 import { statusAttributeValue, FrozenSince } from './status-attribute.js';
@@ -129,7 +129,7 @@ export class Publisher {
     const alive = phase === 'running' ? engine : undefined;
     if (alive) this.#frozen.see(alive.state, wallClock());
     const blank_disks = launch.copies === 'blank';
-    const nvram = currentNvram(launch, durable);
+    const stores = currentStores(launch, durable);
     const wanted = decideScore({
       me: launch.node,
       engine: alive,
@@ -139,13 +139,13 @@ export class Publisher {
       host_trouble: this.hostWarning !== null,
       boot_elsewhere: launch.boot_elsewhere,
       blank_disks,
-      nvram,
+      ...stores,
       boot: this.#bootWatch.evidence,
     });
     score.want(scoreAttributeValue(wanted, alive?.state, this.#needsTopScore));
     const role = mayRun ? 'primary' : roleOf(alive);
     if (alive && launch.copies !== 'none') inconsistency.want(alive.half_copies ? 'true' : null);
-    disk.want(formatNodeState(durable, role, blank_disks, nvram));
+    disk.want(formatNodeState(durable, role, blank_disks, stores));
     generation.want(alive && role !== 'secondary' ? String(alive.generation) : null);
     const lacks_disks = this.#diskError !== null;
     const { since: frozen_since } = this.#frozen;

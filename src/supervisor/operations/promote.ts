@@ -4,7 +4,7 @@ import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { forgetDegraded } from '../../pacemaker/degraded-monitors.js';
-import { currentNvram } from '../../fencing/promotion/nvram.js';
+import { currentStores } from '../../fencing/promotion/device-stores.js';
 import { offeredScore } from '../cluster/score-attribute.js';
 import {
   decidePromotion,
@@ -79,7 +79,7 @@ export class Promoter {
     const { resource, node: me, boot_elsewhere, copies } = this.#parts.launch;
     return decidePromotion({
       ...{ resource, me, engine, durable, boot_elsewhere, blank_disks: copies === 'blank' },
-      nvram: currentNvram(this.#parts.launch, durable),
+      ...currentStores(this.#parts.launch, durable),
       peer_disks: this.#state.publisher.peerStates,
       boot: this.#state.bootWatch.evidence,
     });

@@ -4,6 +4,9 @@ import { ssh } from './ssh.js';
 
 const SECURE_BOOT = '/sys/firmware/efi/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c';
 
+/** Sends TPM2_ReadPublic for the endorsement key that libvirt creates, and prints the response. The key is unique to a TPM. */
+const READ_ENDORSEMENT_KEY = String.raw`exec 3<>/dev/tpmrm0; printf '\x80\x01\x00\x00\x00\x0e\x00\x00\x01\x73\x81\x01\x00\x01' >&3; dd bs=4096 count=1 status=none <&3 | basenc --base16 --wrap=0; echo`;
+
 /** Shell commands that print one line per item. */
 const QUERIES = {
   interfaces: 'cd /sys/class/net && grep -H . */address',
@@ -11,6 +14,7 @@ const QUERIES = {
   system_uuid: 'cat /sys/class/dmi/id/product_uuid',
   boot_entries: "[ ! -d /sys/firmware/efi ] || efibootmgr --verbose | grep -E '^Boot([0-9A-F]{4}|Order)'",
   secure_boot: `[ ! -d /sys/firmware/efi ] || od --address-radix=n --skip-bytes=4 --format=u1 ${SECURE_BOOT}`,
+  endorsement_key: `[ ! -e /dev/tpmrm0 ] || { ${READ_ENDORSEMENT_KEY}; }`,
 };
 
 export type Inventory = Readonly<Record<keyof typeof QUERIES, readonly string[]>>;
@@ -27,6 +31,7 @@ export async function readInventory(lab: Lab): Promise<Inventory> {
     system_uuid: items('system_uuid'),
     boot_entries: items('boot_entries'),
     secure_boot: items('secure_boot'),
+    endorsement_key: items('endorsement_key'),
   };
 }
 

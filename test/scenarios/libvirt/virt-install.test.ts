@@ -59,6 +59,8 @@ describe.each([
     expect(expected.interfaces).toContain(`enp1s0/address:${guestEthernetAddress(1)}`);
     expect(expected.disks).toContain('by-path/pci-0000:04:00.0 ../../vda');
     expect(expected.secure_boot).toEqual(uefi ? ['1'] : []);
+    // The response has a header with the result 0, and an RSA key of 2048 bits.
+    expect(expected.endorsement_key).toEqual(uefi ? [expect.stringMatching(/^8001.{8}0{8}.{512}/)] : []);
     expect(expected.boot_entries.some((line) => line.includes('under-libvirt'))).toBe(uefi);
     for (const node of lab.nodes) {
       const has_nvram = (await lab.exec(node, ['test', '-e', NVRAM])).exit_code === 0;

@@ -28,8 +28,8 @@ function virtInstallCommand(firmware: Firmware): string[] {
     // Debian 12's osinfo-db has no entry for Debian 12.
     ...['--osinfo', 'debian11', '--memory', '512', '--vcpus', '1', '--import', '--noautoconsole'],
     ...['--disk', DISK, '--network', `bridge=br0,mac=${guestEthernetAddress(1)}`],
-    // With UEFI, virt-install adds a TPM if swtpm is installed. Kemari cannot replicate a TPM.
-    ...(firmware === 'UEFI' ? ['--boot', 'uefi', '--tpm', 'none'] : []),
+    // With UEFI, virt-install adds a TPM if swtpm is installed.
+    ...(firmware === 'UEFI' ? ['--boot', 'uefi'] : []),
   ];
 }
 

@@ -1,29 +1,29 @@
 import { expect, test } from 'vitest';
+import type { StoreSummary } from '../../src/common/store-summary.js';
 import type { DiskReplicaState } from '../../src/config/replicated-disks.js';
-import type { NvramSummary } from '../../src/config/nvram-file.js';
-import { currentNvram } from '../../src/fencing/promotion/nvram.js';
+import { currentStores } from '../../src/fencing/promotion/device-stores.js';
 import { decideScore } from '../../src/fencing/promotion/score.js';
 import { formatNodeState, parseNodeState } from '../../src/state/attribute.js';
 import { initialState, type DurableState } from '../../src/state/durable-state.js';
 
-const template: NvramSummary = { contents: 'template', modified_s: 0, digest: '0' };
-const stale: NvramSummary = { contents: 'boot-entries', modified_s: 100, digest: 'a' };
-const current: NvramSummary = { contents: 'boot-entries', modified_s: 200, digest: 'b' };
-const noEntries: NvramSummary = { contents: 'variables', modified_s: 300, digest: 'c' };
+const template: StoreSummary = { contents: 'template', modified_s: 0, digest: '0' };
+const stale: StoreSummary = { contents: 'boot-entries', modified_s: 100, digest: 'a' };
+const current: StoreSummary = { contents: 'boot-entries', modified_s: 200, digest: 'b' };
+const noEntries: StoreSummary = { contents: 'variables', modified_s: 300, digest: 'c' };
 const history: Partial<DurableState> = { generation: 4, owner: 'n1', sync: 'clean' };
 const outdated: Partial<DurableState> = { generation: 3, owner: 'n1', sync: 'outdated' };
 
 function node(
-  nvram: NvramSummary | undefined,
+  nvram: StoreSummary | undefined,
   copies: DiskReplicaState = 'none',
   state: Partial<DurableState> = {},
 ) {
   return { nvram, blank_disks: copies === 'blank', durable: { ...initialState('', copies), ...state } };
 }
-type Node = ReturnType<typeof node>;
+type Node = ReturnType<typeof node> & { tpm?: StoreSummary };
 
 function mayBoot(me: string, own: Node, peer: Node | undefined, boot_elsewhere = false): boolean {
-  const attribute = peer && formatNodeState(peer.durable, 'secondary', peer.blank_disks, peer.nvram);
+  const attribute = peer && formatNodeState(peer.durable, 'secondary', peer.blank_disks, peer);
   const peer_disks = new Map([[me === 'n1' ? 'n2' : 'n1', parseNodeState(attribute)]]);
   const engine = { role: 'secondary', state: 'empty' } as const;
   return decideScore({ ...own, me, engine, peer_disks, boot_elsewhere, state_writable: true }) !== null;
@@ -51,6 +51,45 @@ test.each([
   expect([mayBoot('n1', n1, n2), mayBoot('n2', n2, n1)]).toEqual(expected);
 });
 
+const imported: StoreSummary = { contents: 'imported', modified_s: 900, digest: 'd' };
+const withTpm = (base: Node, tpm: StoreSummary): Node => ({ ...base, tpm });
+
+test.each([
+  ['a new TPM', withTpm(node(undefined), template), withTpm(node(undefined), template), [true, true]],
+  [
+    "libvirt's state on one node",
+    withTpm(node(current), imported),
+    withTpm(node({ ...current, modified_s: 900 }), template),
+    [true, false],
+  ],
+  [
+    "libvirt's state on both nodes",
+    withTpm(node(undefined), imported),
+    withTpm(node(undefined), { ...imported, modified_s: 100, digest: 'e' }),
+    [true, false],
+  ],
+  [
+    'the variables and the TPM on different nodes',
+    withTpm(node(template), imported),
+    withTpm(node(current), template),
+    [false, false],
+  ],
+  [
+    "a lost file that libvirt's old state has replaced",
+    withTpm(node(undefined, 'none', history), imported),
+    withTpm(node(undefined, 'none', outdated), noEntries),
+    [false, false],
+  ],
+  [
+    'a TPM that is added later',
+    withTpm(node(undefined, 'none', history), imported),
+    withTpm(node(undefined, 'none', outdated), template),
+    [true, false],
+  ],
+])('cold boot with %s', (_, n1, n2, expected) => {
+  expect([mayBoot('n1', n1, n2), mayBoot('n2', n2, n1)]).toEqual(expected);
+});
+
 test('boot_elsewhere needs a copy that has been synced', () => {
   const nodes = [
     node(template),
@@ -63,6 +102,6 @@ test('boot_elsewhere needs a copy that has been synced', () => {
 
 test('the summary from start expires with its generation', () => {
   const launch = { nvram: { generation: 0, summary: template } };
-  expect(currentNvram(launch, initialState(''))).toEqual(template);
-  expect(currentNvram(launch, { ...initialState(''), generation: 1 })).toBeUndefined();
+  expect(currentStores(launch, initialState(''))).toEqual({ nvram: template });
+  expect(currentStores(launch, { ...initialState(''), generation: 1 })).toEqual({});
 });

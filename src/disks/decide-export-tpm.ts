@@ -1,0 +1,29 @@
+import type { NodeStates } from '../state/attribute.js';
+import type { DurableState } from '../state/durable-state.js';
+
+export interface ExportEvidence {
+  readonly resource: string;
+  readonly me: string;
+  /** An instance runs on this node. */
+  readonly is_active: boolean;
+  readonly is_replicated: boolean;
+  /** A resync or a restore has not finished on this node. */
+  readonly is_inconsistent: boolean;
+  readonly durable: Pick<DurableState, 'generation' | 'owner'> | undefined;
+  readonly peers: NodeStates;
+}
+
+/** Returns why this node's TPM state may not be the guest's last one, if it may not. Pure. */
+export function whyNotNewest(evidence: ExportEvidence): string | undefined {
+  const { resource, me, durable, peers } = evidence;
+  if (evidence.is_active || [...peers.values()].some((peer) => peer && peer.role !== 'stopped'))
+    return `${resource} is not stopped: run pcs resource disable ${resource}-clone --wait`;
+  if (evidence.is_inconsistent)
+    return `a resync or a restore of ${resource} has not finished on ${me}: complete it, or run this on the other node`;
+  if (!evidence.is_replicated) return undefined;
+  const [newer] = [...peers].find(([, peer]) => (peer?.generation ?? 0) > (durable?.generation ?? 0)) ?? [];
+  const last = newer ?? durable?.owner ?? me;
+  return last === me
+    ? undefined
+    : `${last} ran the guest last: run this command there, or run kemari force-boot ${resource} here if ${last} is lost`;
+}

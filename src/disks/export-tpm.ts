@@ -1,0 +1,61 @@
+// Returns the TPM state to libvirt.
+import { existsSync } from 'node:fs';
+import { link, mkdir, utimes } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { writeDurably } from '../common/durable-file.js';
+import { AgentError, messageOf } from '../common/error.js';
+import { isBlank, readImage } from '../config/store-image.js';
+import { SWTPM_STATE, convertTpmState } from '../host/convert-tpm.js';
+import { hasInconsistentDisk } from '../state/bitmap-file.js';
+import { DurableStore } from '../state/durable-state.js';
+import { isRestoreIncomplete } from '../state/restore-marker.js';
+import { engineOf, type ConfiguredVm } from './configured-vm.js';
+import { whyNotNewest } from './decide-export-tpm.js';
+import { isActiveHere, peerStates } from './node-states.js';
+
+export interface Exported {
+  readonly file: string;
+  /** The new name of the state that libvirt had before, or null if it had none. */
+  readonly previous: string | null;
+}
+
+/** Writes the TPM state of a stopped VM to libvirt's state directory. Leaves Kemari's file unchanged. @throws AgentError */
+export async function exportTpm(vm: ConfiguredVm): Promise<Exported> {
+  const { paths, node } = vm;
+  const { tpm } = vm.vm;
+  if (!tpm) throw new AgentError('refused', `${paths.resource} has no TPM: see <tpm> in ${vm.values.config}`);
+  const refusal = whyNotNewest({
+    resource: paths.resource,
+    me: node,
+    is_active: await isActiveHere(vm),
+    is_replicated: vm.disks.some(({ name, is_replicated }) => name === 'tpm' && is_replicated),
+    is_inconsistent: isRestoreIncomplete(paths) || (await hasInconsistentDisk(paths)),
+    durable: await new DurableStore(paths).load(),
+    peers: await peerStates(vm),
+  });
+  if (refusal !== undefined) throw new AgentError('refused', refusal);
+  const file = join(tpm.libvirt_directory, SWTPM_STATE);
+  try {
+    const image = await readImage('tpm', tpm.path);
+    if (!image || isBlank(image)) throw new Error('the file is missing or blank; run this on the other node');
+    const state = await convertTpmState(engineOf(vm), 'export', image.data);
+    // libvirt gives the last directory to swtpm's user at each start. That user must be able to reach it.
+    await mkdir(dirname(tpm.libvirt_directory), { recursive: true, mode: 0o711 });
+    await mkdir(tpm.libvirt_directory, { recursive: true, mode: 0o700 });
+    const previous = existsSync(file) ? freeName(file) : null;
+    if (previous !== null) await link(file, previous);
+    await writeDurably(file, state, 0o600);
+    // A later time means that libvirt has run the guest.
+    await utimes(file, image.modified_s, image.modified_s);
+    return { file, previous };
+  } catch (error) {
+    throw new AgentError('refused', `failed to export ${tpm.path}: ${messageOf(error)}`, { cause: error });
+  }
+}
+
+function freeName(file: string): string {
+  for (let number = 1; ; number++) {
+    const name = `${file}.before-export.${number}`;
+    if (!existsSync(name)) return name;
+  }
+}
