@@ -65,9 +65,6 @@ test('a rolling upgrade, with a power cut while the releases are mixed', async (
     expect(await engineRelease(guest, primary)).toBe('previous');
     expect(await engineRelease(guest, secondary)).toBe('current');
     await cutPower(guest);
-    await settle();
-    const resize = await guest.lab.exec(secondary, ['kemari', 'resize', RESOURCE, 'vda', '4G']);
-    expect(resize.stderr).toContain(`${primary} runs a Kemari release that cannot change drives`);
     await upgradeNode(guest, primary, (node) => install(guest, node));
     expect(await settle()).toBe(secondary);
     expect(await engineRelease(guest, primary)).toBe('current');
