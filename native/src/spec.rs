@@ -5,9 +5,11 @@ mod check;
 mod check_devices;
 mod check_port;
 mod devices;
+mod disk_source;
 mod drives;
 mod hardware;
 mod host_tuning;
+mod io_limits;
 mod port;
 
 use std::net::{IpAddr, SocketAddr};
@@ -19,12 +21,16 @@ use serde::{Deserialize, Serialize};
 pub use self::actions::{CrashAction, WatchdogAction};
 use self::check_devices::parse_mac;
 pub use self::devices::{
-    Cdrom, CdromBus, Disk, DiskBus, DiskFormat, DiskSource, ErrorPolicy, GuestAgent, Interface,
-    InterfaceModel, Rng, RngRate, RngSource, Video, Vnc,
+    Cdrom, CdromBus, Disk, DiskBus, ErrorPolicy, GuestAgent, Interface, InterfaceModel, Password,
+    Rng, RngRate, RngSource, Video, Vnc,
+};
+pub use self::disk_source::{
+    BaseImage, Credentials, DiskFormat, DiskSource, Encryption, IscsiSource, RbdSource, Server,
 };
 pub use self::drives::{DISK_MAX_BYTES, Drive, DriveAction, DriveChange};
 pub use self::hardware::{Device, MachineOption, OptionName, Properties, Virtio};
 pub use self::host_tuning::{HostTuning, Scheduler, SchedulerPolicy, ThreadTuning};
+pub use self::io_limits::{IoBurst, IoDirection, IoLimits, IoRate, IoUnit};
 pub use self::port::{
     Filter, FilterName, Macvtap, MacvtapMode, OpenVswitch, PortSettings, RateLimit, Vlan,
 };
@@ -95,6 +101,8 @@ pub struct Spec {
     pub preload: PathBuf,
     /// The guest.
     pub machine: Machine,
+    /// The password of the VNC server. It is not part of the machine, which the peer receives.
+    pub vnc_password: Option<Password>,
     /// Replication settings, which can be changed at run time.
     pub tuning: Tuning,
     /// User-configurable limits.

@@ -33,6 +33,7 @@ impl Overlay {
             program: self.storage_daemon.clone(),
             preload: self.preload.clone(),
             folder: self.folder.clone(),
+            secrets: Vec::new(),
             node: json!({
                 "driver": "qcow2",
                 "discard": "unmap",

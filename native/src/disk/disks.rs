@@ -86,7 +86,7 @@ fn hung_for(shared: &Shared) -> Option<Duration> {
 
 fn is_in_flight(shared: &Shared) -> bool {
     let state = shared.lock();
-    let waits = state.is_behind() || state.through > 0 || state.is_failing();
+    let waits = state.is_behind() || state.through + state.throttled > 0 || state.is_failing();
     drop(state);
     waits
         || shared.stores.iter().any(Store::is_busy)
@@ -191,7 +191,7 @@ impl Disks {
     /// Suspends or restores write throttling. Writes must not block while QEMU drains I/O to pause the guest.
     pub fn drain(&self, is_drained: bool) {
         let mut state = self.shared.lock();
-        let may_be_blocked = state.blocks_writes() || state.delayed > 0;
+        let may_be_blocked = state.blocks_writes() || state.delayed + state.throttled > 0;
         state.is_drained = is_drained;
         drop(state);
         // Every checkpoint calls this twice, and a notification also wakes the idle writeback thread.

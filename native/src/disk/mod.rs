@@ -20,6 +20,7 @@ pub use backend::location::Location;
 pub use backend::lock::{LockHolder, OtherHolders};
 pub use backend::store::Store;
 pub use backend::store_error::StoreError;
+pub use backend::throttle::Throttle;
 pub use backend::writeback_error::WritebackError;
 pub use changes::chunk_set::ChunkSet;
 pub use changes::record::ChangeRecord;

@@ -91,6 +91,8 @@ pub struct State {
     pub storing: Option<(Load, Instant)>,
     /// The number of requests that wait because of `pace`.
     pub delayed: usize,
+    /// The number of requests that wait because of an I/O limit.
+    pub throttled: usize,
     /// The number of failed requests that are being retried under `error_policy='stop'`.
     pub stopped: usize,
     /// When failed reads last began to wait for a failover.
@@ -213,6 +215,7 @@ impl Shared {
                 pace: Pace::default(),
                 storing: None,
                 delayed: 0,
+                throttled: 0,
                 stopped: 0,
                 unreadable_since: None,
                 is_epoch_overdue: false,
@@ -287,6 +290,25 @@ impl Shared {
         if state.buffer.charged() > state.buffer.charged_to_epoch() || state.storing.is_some() {
             drop(self.await_next_epoch(state));
         }
+    }
+
+    /// Delays a request for an I/O limit. Returns false if QEMU drains its I/O before `time` has passed.
+    pub fn await_io_limit(&self, time: Duration) -> bool {
+        let mut state = self.lock();
+        if state.is_drained {
+            return false;
+        }
+        state.throttled += 1;
+        let waits = |state: &mut State| !state.has_ended && !state.is_drained;
+        let waited = self.changed.wait_timeout_while(state, time, waits);
+        let (mut state, waited) = waited.unwrap_or_else(PoisonError::into_inner);
+        state.throttled -= 1;
+        drop(state);
+        if !waited.timed_out() {
+            // A guest that still runs would answer the completion with further requests.
+            std::thread::sleep(VCPU_STOP_TIME);
+        }
+        waited.timed_out()
     }
 
     /// Waits while the epoch is at its limits.

@@ -3,6 +3,7 @@
 
 pub mod accel;
 mod allocation;
+mod blockdev;
 pub mod cpu;
 pub mod dirty;
 mod error;

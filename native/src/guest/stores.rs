@@ -1,18 +1,15 @@
 //! Sets up the storage backends of the guest's disks.
 
-use std::fs;
 use std::io;
 use std::iter;
 use std::net::IpAddr;
-use std::os::unix::fs::FileTypeExt;
-use std::path::Path;
 use std::sync::Arc;
-
-use serde_json::{Value, json};
+use std::time::Instant;
 
 use crate::disk::{
-    Bitmap, Disks, Image, Location, Store, StoreError, bitmap_for, has_unique_identity,
+    Bitmap, Disks, Image, Location, Store, StoreError, Throttle, bitmap_for, has_unique_identity,
 };
+use crate::guest::blockdev::{self, Blockdev};
 use crate::guest::error::{GuestError, call};
 use crate::limits::{DISK_HOLD_BYTES, TPM_FILE_BYTES};
 use crate::spec::{Disk, DiskBus, DiskFormat, DiskSource, Spec};
@@ -50,8 +47,9 @@ pub(super) fn is_resizable(disk: &Disk) -> bool {
 fn stores(spec: &Spec, marks: &[Option<Arc<Bitmap>>]) -> Result<Vec<Store>, GuestError> {
     let marks = marks.iter().cloned().chain(iter::repeat(None));
     let disks = spec.machine.disks.iter().zip(marks);
+    let throttles = throttles(&spec.machine.disks);
     let found = disks.enumerate().map(|(number, (disk, marks))| {
-        let store = find(spec, disk)?;
+        let store = find(spec, disk)?.with_throttle(throttles[number].clone());
         let store = match marks {
             Some(marks) => store.with_bitmap(marks),
             None => store,
@@ -64,13 +62,15 @@ fn stores(spec: &Spec, marks: &[Option<Arc<Bitmap>>]) -> Result<Vec<Store>, Gues
     Ok(found.collect::<Result<_, StoreError>>()?)
 }
 
-/// Opens or creates the dirty bitmap of each replicated disk.
+/// Opens or creates the dirty bitmap of each replicated disk. Also tries each passphrase, which a secondary would otherwise
+/// first use at its promotion.
 ///
 /// # Errors
-/// Fails if a disk is missing or its bitmap cannot be read or created.
+/// Fails if a disk is missing or cannot be unlocked, or if its bitmap cannot be read or created.
 pub fn marks(spec: &Spec) -> Result<Vec<Option<Arc<Bitmap>>>, GuestError> {
     let disks = spec.machine.disks.iter();
     let marks = disks.map(|disk| {
+        locate(spec, disk).verify_keys()?;
         let Some(path) = &disk.marks else {
             return Ok(None);
         };
@@ -86,10 +86,12 @@ pub fn marks(spec: &Spec) -> Result<Vec<Option<Arc<Bitmap>>>, GuestError> {
 fn is_same_everywhere(source: &DiskSource) -> io::Result<bool> {
     match source {
         DiskSource::Local { path } => has_unique_identity(path),
-        DiskSource::Nbd { host, .. } => {
-            let is_own = host == "localhost"
-                || (host.parse()).is_ok_and(|address: IpAddr| address.is_loopback());
-            Ok(!is_own)
+        remote => {
+            let is_own = |host: &str| {
+                host == "localhost"
+                    || (host.parse()).is_ok_and(|address: IpAddr| address.is_loopback())
+            };
+            Ok(!remote.hosts().into_iter().any(is_own))
         }
     }
 }
@@ -101,20 +103,7 @@ fn find(spec: &Spec, disk: &Disk) -> Result<Store, StoreError> {
         let store = disk.source.to_string();
         return Err(StoreError::SharingUnverified { store });
     }
-    let place = match (&disk.source, disk.format) {
-        (DiskSource::Local { path }, DiskFormat::Raw) => Location::Raw(path.clone()),
-        _ => Location::Image(Image {
-            name: disk.source.to_string(),
-            file: match &disk.source {
-                DiskSource::Local { path } => Some(path.clone()),
-                DiskSource::Nbd { .. } => None,
-            },
-            program: spec.machine.storage_daemon.clone(),
-            preload: spec.preload.clone(),
-            folder: spec.runtime_dir.clone(),
-            node: node(disk),
-        }),
-    };
+    let place = locate(spec, disk);
     let store = Store::find(place, disk.read_only)?.with_error_policy(disk.error_policy);
     if is_flash(disk) && store.bytes() > FLASH_MAX_BYTES {
         let (store, bytes) = (store.name(), store.bytes());
@@ -133,36 +122,75 @@ fn find(spec: &Spec, disk: &Disk) -> Result<Store, StoreError> {
     })
 }
 
-/// Returns the disk's QEMU blockdev options.
-fn node(disk: &Disk) -> Value {
-    let below = match &disk.source {
-        DiskSource::Local { path } => local(path),
-        DiskSource::Nbd { host, port, export } => json!({
-            "driver": "nbd",
-            "server": {"type": "inet", "host": host, "port": port.to_string()},
-            "export": export,
-        }),
+fn locate(spec: &Spec, disk: &Disk) -> Location {
+    let file = match &disk.source {
+        DiskSource::Local { path } => Some(path.clone()),
+        _ => None,
     };
-    let driver = match disk.format {
-        DiskFormat::Raw => "raw",
-        DiskFormat::Qcow2 => "qcow2",
-    };
-    json!({"driver": driver, "discard": "unmap", "file": below})
+    match file {
+        Some(path) if disk.format == DiskFormat::Raw && disk.encryption.is_none() => {
+            Location::Raw(path)
+        }
+        file => {
+            let Blockdev { node, secrets } = blockdev::of(disk);
+            Location::Image(Image {
+                name: disk.source.to_string(),
+                file,
+                program: spec.machine.storage_daemon.clone(),
+                preload: spec.preload.clone(),
+                folder: spec.runtime_dir.clone(),
+                node,
+                secrets,
+            })
+        }
+    }
 }
 
-fn local(path: &Path) -> Value {
-    let is_device = fs::metadata(path).is_ok_and(|found| found.file_type().is_block_device());
-    json!({
-        "driver": if is_device { "host_device" } else { "file" },
-        "filename": path,
-        "cache": {"direct": true},
-        "discard": "unmap",
-    })
+/// Returns the throttle of each disk. The disks of a group get the same one.
+fn throttles(disks: &[Disk]) -> Vec<Option<Arc<Throttle>>> {
+    let limits: Vec<_> = disks.iter().map(|disk| disk.io_limits.as_ref()).collect();
+    let own = limits.iter().map(|limits| {
+        let limits = limits.filter(|limits| !limits.rates.is_empty())?;
+        Some(Arc::new(Throttle::new(limits, Instant::now())))
+    });
+    let own: Vec<_> = own.collect();
+    let group_of = |number: usize| limits[number]?.group.as_ref();
+    let shared = |number: usize| {
+        let is_member = |other: &usize| {
+            *other == number || (group_of(number).is_some() && group_of(*other) == group_of(number))
+        };
+        let mut members = (0..disks.len()).filter(is_member);
+        members.find_map(|member| own[member].clone())
+    };
+    (0..disks.len()).map(shared).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
+
+    #[test]
+    fn the_disks_of_a_group_share_one_throttle() {
+        let rates = json!([{"direction": "total", "unit": "iops", "per_s": 100}]);
+        let disks = [
+            json!({"group": "a", "rates": []}),
+            json!({"rates": rates}),
+            json!({"group": "a", "rates": rates}),
+            Value::Null,
+        ];
+        let disks = disks.map(|limits| {
+            let source = json!({"kind": "local", "path": "/a"});
+            let disk =
+                json!({"source": source, "format": "raw", "read_only": false, "io_limits": limits});
+            serde_json::from_value(disk).expect("a disk")
+        });
+        let [Some(first), Some(alone), Some(third), None] = &throttles(&disks)[..] else {
+            panic!("only the last disk is unlimited");
+        };
+        assert!(Arc::ptr_eq(first, third) && !Arc::ptr_eq(first, alone));
+    }
 
     #[test]
     fn loopback_nbd_server_is_not_assumed_to_be_shared() {

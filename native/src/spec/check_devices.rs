@@ -138,7 +138,7 @@ impl Machine {
                 return reject(
                     "machine.vnc.address",
                     vnc.address.to_string(),
-                    "must be a loopback address because VNC has no password",
+                    "must be a loopback address because VNC is not encrypted",
                 );
             }
             if vnc.port.is_some_and(|port| port < 1024) {

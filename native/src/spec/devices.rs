@@ -1,12 +1,14 @@
 //! Guest devices that have a back end on the host.
 
-use std::fmt::{self, Display, Formatter};
+use std::fmt::{self, Debug, Formatter};
 use std::net::IpAddr;
 use std::path::PathBuf;
 
 use serde::Deserialize;
 
+use super::disk_source::{BaseImage, DiskFormat, DiskSource, Encryption};
 use super::hardware::{Properties, Virtio};
+use super::io_limits::IoLimits;
 use super::port::PortSettings;
 
 /// A network interface of the guest.
@@ -74,6 +76,13 @@ pub struct Disk {
     pub source: DiskSource,
     /// The image format.
     pub format: DiskFormat,
+    /// Set if the image is encrypted.
+    pub encryption: Option<Encryption>,
+    /// The base images, nearest first. If there are none, the image's header names them.
+    #[serde(default)]
+    pub backing: Vec<BaseImage>,
+    /// Limits the guest's requests.
+    pub io_limits: Option<IoLimits>,
     /// The guest cannot write to it.
     pub read_only: bool,
     /// The dirty bitmap file of a replicated disk; `None` for shared storage.
@@ -183,48 +192,6 @@ pub struct GuestAgent {
     pub properties: Properties,
 }
 
-/// The storage location of a disk.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(tag = "kind", rename_all = "lowercase", deny_unknown_fields)]
-pub enum DiskSource {
-    /// A file, or a block device.
-    Local {
-        /// The path on this host.
-        path: PathBuf,
-    },
-    /// An NBD export.
-    Nbd {
-        /// Its name or address.
-        host: String,
-        /// Its TCP port.
-        port: u16,
-        /// The export name.
-        export: String,
-    },
-}
-
-impl Display for DiskSource {
-    fn fmt(&self, formatter: &mut Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Local { path } => write!(formatter, "{}", path.display()),
-            Self::Nbd { host, port, export } if host.contains(':') => {
-                write!(formatter, "nbd://[{host}]:{port}/{export}")
-            }
-            Self::Nbd { host, port, export } => write!(formatter, "nbd://{host}:{port}/{export}"),
-        }
-    }
-}
-
-/// The image format, named after QEMU's block driver.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum DiskFormat {
-    /// A raw image.
-    Raw,
-    /// A qcow2 image.
-    Qcow2,
-}
-
 /// A virtio random number generator.
 ///
 /// Entropy is input, so it needs no buffering. Bytes read before a checkpoint are in guest RAM, and later reads roll back
@@ -285,8 +252,30 @@ pub struct Video {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Vnc {
-    /// Must be a loopback address, because any client gets control of the guest's keyboard.
+    /// Must be a loopback address, because the connection is not encrypted.
     pub address: IpAddr,
     /// The TCP port. Defaults to the first free port from 5900.
     pub port: Option<u16>,
+    /// A client must know the specification's `vnc_password`.
+    #[serde(default)]
+    pub has_password: bool,
+    /// The Unix time at which the password expires.
+    pub password_expires_s: Option<u64>,
+}
+
+/// A password. Debug output omits it.
+#[derive(Clone, PartialEq, Eq, Deserialize)]
+pub struct Password(String);
+
+impl Password {
+    /// The text of the password.
+    pub fn reveal(&self) -> &str {
+        &self.0
+    }
+}
+
+impl Debug for Password {
+    fn fmt(&self, formatter: &mut Formatter<'_>) -> fmt::Result {
+        formatter.write_str("Password(..)")
+    }
 }

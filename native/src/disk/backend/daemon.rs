@@ -7,6 +7,7 @@ mod resize;
 
 use std::fs;
 use std::io;
+use std::iter;
 use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -45,14 +46,23 @@ pub struct Image {
     pub folder: PathBuf,
     /// The `blockdev-add` options, without `node-name`.
     pub node: Value,
+    /// The secret objects that `node` refers to. They name files, because every user can read the daemon's arguments.
+    pub secrets: Vec<Value>,
 }
 
 impl Image {
-    /// What the daemon can still open after it has dropped its privileges.
+    /// What the daemon can still open after it has dropped its privileges. A base image may be on a storage server too.
     fn reachable_files(&self) -> Files {
-        match self.file {
-            Some(_) => Files::OwnDescriptors,
-            None => Files::Public,
+        let mut bases = iter::successors(self.node.get("backing"), |node| node.get("backing"));
+        let is_remote = |base: &Value| {
+            ["nbd", "rbd", "iscsi"]
+                .iter()
+                .any(|driver| base["file"]["driver"] == *driver)
+        };
+        if self.file.is_none() || bases.any(is_remote) {
+            Files::Public
+        } else {
+            Files::OwnDescriptors
         }
     }
 }
@@ -237,6 +247,9 @@ fn open_command(image: &Image, access: Access, pid_file: &Path) -> Command {
         node["file"]["locking"] = json!("off");
     }
     let mut command = Command::new(&image.program);
+    for secret in &image.secrets {
+        command.args(["--object", &secret.to_string()]);
+    }
     command
         .args(["--blockdev", &node.to_string()])
         .arg("--pidfile")

@@ -65,7 +65,7 @@ impl Process {
     pub(super) fn explain(mut self, otherwise: io::Error) -> io::Error {
         let output = self.end();
         let last = output.lines().rev().find(|line| !line.trim().is_empty());
-        last.map_or(otherwise, |line| io::Error::other(line.trim().to_owned()))
+        last.map_or(otherwise, |line| io::Error::other(without_options(line)))
     }
 
     /// Sends SIGTERM, then SIGKILL after a timeout. Returns the daemon's stderr.
@@ -93,6 +93,13 @@ impl Drop for Process {
     fn drop(&mut self) {
         self.end();
     }
+}
+
+/// The daemon repeats the JSON of the failed option before the reason. An exit reason has no room for both.
+fn without_options(line: &str) -> String {
+    let line = line.trim();
+    let reason = line.rsplit_once("}: ").map_or(line, |(_, reason)| reason);
+    reason.to_owned()
 }
 
 fn pidfd_of(child: &Child) -> io::Result<OwnedFd> {

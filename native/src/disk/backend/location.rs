@@ -9,8 +9,10 @@ use rustix::fs::{AtFlags, CWD, OFlags, StatxFlags, statx};
 
 use super::backing::Backing;
 use super::block_device::{self, BlockDevice};
+use super::buffer::Buffer;
 use super::daemon::{Access, Daemon, Image};
 use super::identity::{is_remote, sysfs_dir};
+use super::luks;
 use super::store_error::StoreError;
 
 /// The minimum block size.
@@ -49,6 +51,13 @@ impl Location {
     pub(super) fn size(&self) -> Result<(u64, u32), StoreError> {
         match self {
             Self::Raw(path) => size_of_raw(path),
+            Self::Image(image) if luks::needs_key(image) => match luks::size(image) {
+                Ok(bytes) => Ok((bytes, luks::SECTOR_BYTES)),
+                Err(source) => Err(StoreError::Find {
+                    store: self.name(),
+                    source,
+                }),
+            },
             Self::Image(image) => {
                 let daemon = Daemon::start(image, Access::Query);
                 let daemon = daemon.map_err(|source| StoreError::Find {
@@ -68,11 +77,28 @@ impl Location {
             || matches!(self, Self::Image(image) if has_own_size(&image.node))
     }
 
+    /// Verifies that the passphrases unlock an encrypted image. This takes seconds.
+    ///
+    /// # Errors
+    /// [`StoreError::Open`] with the storage daemon's reason.
+    pub fn verify_keys(&self) -> Result<(), StoreError> {
+        match self {
+            Self::Image(image) if luks::needs_key(image) => Daemon::start(image, Access::Query)
+                .map(drop)
+                .map_err(|source| StoreError::Open {
+                    store: self.name(),
+                    source,
+                }),
+            _ => Ok(()),
+        }
+    }
+
     /// Whether the backend can deallocate ranges natively. Otherwise trim is not offered, because emulating it by writing
     /// zeroes would delay other I/O.
     pub(super) fn trims(&self) -> bool {
-        let Self::Raw(path) = self else {
-            return true;
+        let path = match self {
+            Self::Raw(path) => path,
+            Self::Image(image) => return !luks::is_raw_luks(image),
         };
         let Ok(found) = fs::metadata(path) else {
             return false;
@@ -81,6 +107,17 @@ impl Location {
             return is_remote(path).is_ok_and(|is_remote| !is_remote);
         }
         block_device::trims(found.rdev())
+    }
+
+    /// Fills `into` with the start of the disk, which is zero if it was never written. A raw LUKS image yields ciphertext.
+    ///
+    /// # Errors
+    /// The error from the kernel or the storage daemon.
+    pub(super) fn read_beginning(&self, into: &mut Buffer) -> io::Result<()> {
+        match self {
+            Self::Image(image) if luks::is_raw_luks(image) => luks::read_payload(image, into),
+            _ => self.open(true)?.0.read(0, into),
+        }
     }
 
     /// Opens the backend and also returns its size.

@@ -22,6 +22,7 @@ use super::identity::{StorageIdentity, identify_storage, identity_of};
 use super::location::Location;
 use super::lock::{Lock, OtherHolders};
 use super::store_error::StoreError;
+use super::throttle::Throttle;
 use crate::disk::backend::writeback_error::WritebackError;
 use crate::disk::nbd::Export;
 use crate::disk::replication::bitmap::{Bitmap, InFlightWrite};
@@ -46,6 +47,7 @@ pub struct Store {
     /// See [`Store::expendable`].
     is_expendable: bool,
     error_policy: ErrorPolicy,
+    throttle: Option<Arc<Throttle>>,
     /// Each I/O operation holds the read lock.
     opened: RwLock<Option<Opened>>,
     activity: Arc<Activity>,
@@ -83,6 +85,7 @@ impl Store {
             marks: None,
             is_expendable: false,
             error_policy: ErrorPolicy::default(),
+            throttle: None,
             opened: RwLock::default(),
             activity: Arc::default(),
         })
@@ -125,6 +128,17 @@ impl Store {
     /// See [`Store::with_error_policy`].
     pub fn error_policy(&self) -> ErrorPolicy {
         self.error_policy
+    }
+
+    /// Limits the guest's requests. Writeback, resync and backup are not limited.
+    #[must_use]
+    pub fn with_throttle(self, throttle: Option<Arc<Throttle>>) -> Self {
+        Self { throttle, ..self }
+    }
+
+    /// See [`Store::with_throttle`].
+    pub fn throttle(&self) -> Option<&Throttle> {
+        self.throttle.as_deref()
     }
 
     /// Opens the store on a mock backend.
@@ -204,8 +218,7 @@ impl Store {
 
     fn beginning(&self) -> io::Result<Buffer> {
         let mut beginning = Buffer::new(in_memory(self.bytes().min(BEGINNING_BYTES)));
-        let (backing, _) = self.place.open(true)?;
-        backing.read(0, &mut beginning)?;
+        self.place.read_beginning(&mut beginning)?;
         Ok(beginning)
     }
 

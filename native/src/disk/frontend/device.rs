@@ -16,6 +16,7 @@ use crate::disk::shared::{GuestIoError, Mode, Shared};
 use crate::disk::writeback::extents::Content;
 use crate::disk::writeback::writes::Writes;
 use crate::limits::DISK_RETRY_INTERVAL;
+use crate::spec::IoDirection;
 
 /// The names of the requests in messages.
 const READ: &str = "read";
@@ -52,6 +53,17 @@ impl<'a> Device<'a> {
 
     fn counters(&self) -> &Counters {
         &self.shared.counters[self.number]
+    }
+
+    /// Waits until the disk's I/O limits admit a request. As in QEMU, flushes and discards are not limited.
+    fn throttle(&self, direction: IoDirection, bytes: u64) {
+        let Some(throttle) = self.store().throttle() else {
+            return;
+        };
+        let wait = throttle.charge(direction, bytes, Instant::now());
+        if !wait.is_zero() && !self.shared.await_io_limit(wait) {
+            throttle.cap_debt(Instant::now());
+        }
     }
 
     /// Buffers a change with `note`, or applies it with `through` in write-through mode.
@@ -177,10 +189,12 @@ impl Medium for Device<'_> {
 
     fn is_instant(&self) -> bool {
         let state = self.shared.lock();
-        state.mode == Mode::Held && !state.blocks_writes() && !state.delays_writes()
+        let is_limited = self.store().throttle().is_some();
+        state.mode == Mode::Held && !state.blocks_writes() && !state.delays_writes() && !is_limited
     }
 
     fn read(&self, offset: u64, into: &mut Buffer) -> Result<(), Failure> {
+        self.throttle(IoDirection::Read, into.len() as u64);
         let range = offset..offset + into.len() as u64;
         // Buffered data is at least as recent as the data that the backend returns afterwards.
         let held = self.shared.lock().buffer.find(self.number, &range);
@@ -195,6 +209,7 @@ impl Medium for Device<'_> {
     }
 
     fn write(&self, offset: u64, data: Bytes) -> Result<(), Failure> {
+        self.throttle(IoDirection::Write, data.len() as u64);
         let kept = data.clone();
         self.change(
             |writes| writes.write(self.number, offset, kept),
@@ -204,6 +219,7 @@ impl Medium for Device<'_> {
     }
 
     fn zero(&self, range: Range<u64>, unmap: bool) -> Result<(), Failure> {
+        self.throttle(IoDirection::Write, range.end - range.start);
         self.change(
             |writes| writes.zero(self.number, range.clone(), unmap),
             |store| self.retry_write(|| store.zero(range.clone(), unmap)),

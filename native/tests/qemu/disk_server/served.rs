@@ -97,6 +97,7 @@ impl Served {
                     program: "/usr/bin/qemu-storage-daemon".into(),
                     preload: preload().to_owned(),
                     folder: folder.path().to_owned(),
+                    secrets: Vec::new(),
                 })
             }
             Kind::Qcow2 => {
@@ -114,6 +115,7 @@ impl Served {
                     program: "/usr/bin/qemu-storage-daemon".into(),
                     preload: preload().to_owned(),
                     folder: folder.path().to_owned(),
+                    secrets: Vec::new(),
                 })
             }
         };

@@ -42,9 +42,10 @@ pub fn options(machine: &Machine, fds: Descriptors<'_>) -> Vec<(&'static str, St
     if let Some(action) = machine.on_watchdog {
         list.push(("-action", format!("watchdog={}", action.qemu_name())));
     }
-    if machine.vnc.is_some() {
+    if let Some(vnc) = machine.vnc {
         // The engine sets the listen address once the guest runs here. A secondary has no display to serve.
-        list.push(("-vnc", "none".to_owned()));
+        let auth = if vnc.has_password { ",password=on" } else { "" };
+        list.push(("-vnc", format!("none{auth}")));
     }
     list
 }
@@ -163,6 +164,8 @@ mod tests {
         machine.vnc = Some(Vnc {
             address: IpAddr::from([127, 0, 0, 1]),
             port: Some(5901),
+            has_password: false,
+            password_expires_s: None,
         });
         assert!(list(&machine).contains(" -vnc none "));
     }

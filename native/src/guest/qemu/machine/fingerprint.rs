@@ -74,7 +74,7 @@ pub fn of(
     let written = written.filter(|disk| !disk.read_only && disk.marks.is_none());
     let stores = written.map(|disk| match &disk.source {
         DiskSource::Local { path } => identity_of(path),
-        remote @ DiskSource::Nbd { .. } => Ok(remote.to_string()),
+        remote => Ok(remote.to_string()),
     });
     let stores = stores.collect::<io::Result<Vec<_>>>()?;
     if !stores.is_empty() {

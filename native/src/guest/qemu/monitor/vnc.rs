@@ -5,13 +5,26 @@ use serde_json::{Value, json};
 use crate::guest::qemu::monitor::Monitor;
 use crate::guest::qemu::qmp::QmpError;
 use crate::limits::VNC_PORTS;
-use crate::spec::Vnc;
+use crate::spec::{Password, Vnc};
 
 /// Makes QEMU's VNC server listen at `vnc`. Returns the bound address and port.
 ///
 /// # Errors
 /// Fails if QEMU cannot bind the address.
-pub(crate) fn listen(monitor: &mut Monitor, vnc: Vnc) -> Result<String, QmpError> {
+pub(crate) fn listen(
+    monitor: &mut Monitor,
+    vnc: Vnc,
+    password: Option<&Password>,
+) -> Result<String, QmpError> {
+    // The password is not part of the device state, so each QEMU needs it. Until then, QEMU rejects every client.
+    if let Some(password) = password.filter(|_| vnc.has_password) {
+        let arguments = json!({"protocol": "vnc", "password": password.reveal()});
+        monitor.execute("set_password", &arguments)?;
+        if let Some(time) = vnc.password_expires_s {
+            let arguments = json!({"protocol": "vnc", "time": time.to_string()});
+            monitor.execute("expire_password", &arguments)?;
+        }
+    }
     let (least, most) = (*VNC_PORTS.start(), *VNC_PORTS.end());
     let port = vnc.port.unwrap_or(least);
     let mut address = json!({

@@ -123,7 +123,7 @@ impl Devices for Guest {
 
     fn start_vnc(&mut self) {
         let Some(vnc) = self.vnc else { return };
-        match vnc::listen(&mut self.monitor, vnc) {
+        match vnc::listen(&mut self.monitor, vnc, self.vnc_password.as_ref()) {
             Ok(place) => tracing::info!(%place, "VNC server is listening"),
             Err(error) => {
                 let error = report::chain(&error);

@@ -49,7 +49,7 @@ use crate::guest::qemu::tpm::Tpm;
 use crate::guest::stores;
 use crate::guest::{Start, Vm};
 use crate::interfaces::Interfaces;
-use crate::spec::{Spec, Vnc};
+use crate::spec::{Password, Spec, Vnc};
 use crate::sys::memory::{MemoryFile, SharedMapping};
 use crate::sys::memory_lock::MemoryLock;
 use crate::wake::Wake;
@@ -90,6 +90,7 @@ pub struct Guest {
     incoming: Option<Incoming>,
     accel: Accel,
     vnc: Option<Vnc>,
+    vnc_password: Option<Password>,
     identity: Identity,
     output: QemuLog,
 }
@@ -226,6 +227,7 @@ impl Guest {
             incoming: launched.incoming,
             accel,
             vnc: machine.vnc,
+            vnc_password: spec.vnc_password.clone(),
             identity: Identity::default(),
             output: launched.log,
         };
