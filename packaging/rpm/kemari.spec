@@ -34,6 +34,7 @@ Recommends:     nftables
 Recommends:     pcs
 Suggests:       edk2-ovmf
 Suggests:       libvirt-client
+Suggests:       qemu-kvm-block-rbd
 Suggests:       swtpm >= 0.7
 
 %description

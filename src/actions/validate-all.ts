@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs';
+import { checkDiskAccess } from '../config/disk-access.js';
 import { checkHostSupport } from '../config/host-support.js';
 import { readVerifiedVm } from '../config/read-config.js';
 import { checkRequirements } from '../config/requirements.js';
@@ -37,6 +38,7 @@ async function validate(env: Environment): Promise<number> {
   const vm = await readVerifiedVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
   await checkRequirements(context ? await withoutReplacedMedia(vm, context.paths) : vm, values);
   await checkHostSupport(vm, hostProbes());
+  await checkDiskAccess(vm.disks);
   const libraries = libraryDir(env);
   for (const file of ['kemari-engine', 'libkemari_qemu.so']) {
     if (!existsSync(join(libraries, file))) {

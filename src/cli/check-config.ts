@@ -1,4 +1,4 @@
-import { nameOfSource } from '../domain/disk-source.js';
+import { nameOfSource, secretFilesOf } from '../domain/disk-source.js';
 import { AgentError } from '../common/error.js';
 import { XmlError } from '../common/xml.js';
 import { qemuOf } from '../config/engine-spec.js';
@@ -72,7 +72,7 @@ function entropyOf({ rng }: Vm): string {
 function displayOf({ video, vnc }: Vm): string {
   if (!video) return 'none';
   const port = vnc?.port === undefined ? 'the first free port from 5900 on' : `port ${vnc.port}`;
-  return `vga, ${video.memory_mib} MiB${vnc ? `, VNC at ${vnc.address}, ${port}` : ''}`;
+  return `vga, ${video.memory_mib} MiB${vnc ? `, VNC at ${vnc.address}, ${port}${vnc.has_password ? ', with a password' : ''}` : ''}`;
 }
 
 type Row = readonly [string, string];
@@ -94,11 +94,11 @@ function bootRows(vm: Vm): readonly Row[] {
   return [['kernel', vm.kernel], ...initrd, ['cmdline', vm.cmdline]];
 }
 
-function diskRow({ name, source, format, serial, read_only, bus }: Vm['disks'][number]): Row {
+function diskRow({ name, source, format, encryption, serial, read_only, bus }: Vm['disks'][number]): Row {
   const known = serial === undefined ? '' : `, serial number ${serial}`;
   return [
     `disk ${name}`,
-    `${nameOfSource(source)}${format === 'raw' ? '' : `, ${format}`}${bus ? `, ${bus === 'ide' ? 'SATA/IDE' : bus.toUpperCase()}` : ''}${known}${read_only ? ', read-only' : ''}`,
+    `${nameOfSource(source)}${format === 'raw' ? '' : `, ${format}`}${encryption ? ', LUKS' : ''}${bus ? `, ${bus === 'ide' ? 'SATA/IDE' : bus.toUpperCase()}` : ''}${known}${read_only ? ', read-only' : ''}`,
   ];
 }
 
@@ -127,6 +127,7 @@ function describeVm(vm: Vm): string[] {
     ...optionalRow('TPM', vm.tpm && `${vm.tpm.model}, ${vm.tpm.path}`),
     ...bootRows(vm),
     ...vm.disks.map(diskRow),
+    ...[...new Set(vm.disks.flatMap(secretFilesOf))].map((file): Row => ['secret', file]),
     ...vm.cdroms.map(({ name, medium }): Row => [`CD-ROM ${name}`, medium ?? 'empty']),
     ...vm.interfaces.map((nic): Row => ['network', describeInterface(nic)]),
     ...optionalRow(

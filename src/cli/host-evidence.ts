@@ -3,6 +3,7 @@ import { hostname, release } from 'node:os';
 import { messageOf } from '../common/error.js';
 import { linuxBridgesOf, missingForPorts } from '../config/port-support.js';
 import { readVm } from '../config/read-config.js';
+import { checkSecrets, isExposed } from '../config/secrets.js';
 import { checkSyncKey } from '../config/sync-key.js';
 import { checkSwtpm } from '../config/tpm-file.js';
 import type { HostEvidence, HostVm } from '../doctor/examine-host.js';
@@ -81,6 +82,8 @@ async function inspect({ id, environment }: VmSettings, is_running: boolean): Pr
       bridges: linuxBridgesOf(vm),
       port_problems: await missingForPorts(vm, hostProbes()),
       tpm: vm.tpm && { problem: await checkSwtpm().then(() => null, messageOf) },
+      secret_error: await checkSecrets(vm.disks).then(() => undefined, messageOf),
+      exposed_password: vm.vnc?.has_password && (await isExposed(values.config)) ? values.config : undefined,
       reports_panic: vm.on_crash !== undefined || vm.guest_agent !== undefined,
     };
   } catch (error) {

@@ -15,6 +15,7 @@ import { resolveForImport, type ImportReport } from '../resolve/resolve-domain.j
 import { formatFindings } from './check-config.js';
 import { readDomainInput } from './domain-input.js';
 import { parseBridges, parseDrops } from './import-options.js';
+import { importSecrets } from './import-secrets.js';
 import { defaultPath, nextSteps } from './import-steps.js';
 
 export interface ImportOptions {
@@ -48,7 +49,9 @@ export async function importDomain(options: ImportOptions): Promise<number> {
     safeName(find(document.root, 'name')?.text ?? '') ?? safeName(isPipe ? '' : parse(file).name) ?? 'vm1';
   const path = resolve(options.output ?? defaultPath(name));
   await write(path, document.toString(), options.force);
+  const secrets = await importSecrets(document.root);
   const missing = [
+    ...secrets.warnings,
     ...(vm ? await missingOnHost(vm, host) : []),
     ...chains.flatMap((one) => one.missing ?? []),
   ];
@@ -60,10 +63,18 @@ export async function importDomain(options: ImportOptions): Promise<number> {
     section('Changes:', formatFindings(file, changes)),
     section('Notices:', formatNotices(file, notices, options.verbose)),
     section('Problems:', formatFindings(file, refusals)),
-    [`wrote ${path}`],
+    [path, ...secrets.written].map((one) => `wrote ${one}`),
     section('Warnings about this host:', missing),
     vm
-      ? await nextSteps({ vm, resource: resourceOf(name), path, allowed, bases, hadTpm })
+      ? await nextSteps({
+          vm,
+          resource: resourceOf(name),
+          path,
+          allowed,
+          bases,
+          secrets: secrets.files,
+          hadTpm,
+        })
       : remedies(report, path, again),
   ];
   writeAll(

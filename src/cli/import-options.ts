@@ -1,5 +1,5 @@
 import { AgentError, quote } from '../common/error.js';
-import { DROPPABLE } from '../domain/support/table.js';
+import { DROP_KINDS } from '../resolve/drop.js';
 import type { BridgeOption } from '../resolve/network.js';
 
 /** @throws AgentError unknown-command if a `--bridge [OLD=]NAME` value is invalid or ambiguous. */
@@ -24,11 +24,11 @@ export function parseBridges(values: readonly string[]): BridgeOption[] {
 /** @throws AgentError unknown-command if a `--drop KIND[,KIND...]` value names an unknown kind. */
 export function parseDrops(values: readonly string[]): string[] {
   const kinds = values.flatMap((value) => value.toLowerCase().split(/[\s,]+/)).filter((kind) => kind !== '');
-  const unknown = kinds.find((kind) => !DROPPABLE.includes(kind));
+  const unknown = kinds.find((kind) => !DROP_KINDS.includes(kind));
   if (unknown !== undefined)
     throw new AgentError(
       'unknown-command',
-      `invalid --drop "${quote(unknown)}": use one of ${DROPPABLE.join(', ')}`,
+      `invalid --drop "${quote(unknown)}": use one of ${DROP_KINDS.join(', ')}`,
     );
   return kinds;
 }

@@ -1,8 +1,10 @@
 // The instructions that kemari import prints for an accepted domain.
 import { stat } from 'node:fs/promises';
 import { shellWord } from '../common/shell-word.js';
+import { creationCommand } from '../config/disk-location.js';
 import { isDrbdPath, nameOfSource } from '../domain/disk-source.js';
 import type { Allowed } from '../domain/read-domain.js';
+import { SECRETS_DIR } from '../domain/secret.js';
 import type { Disk, Vm } from '../domain/vm.js';
 import { isLocalFileSystem, isOnDrbd, mountContaining } from '../host/mounts.js';
 
@@ -13,6 +15,8 @@ export interface Imported {
   readonly allowed: Allowed;
   /** The base images of the disks. */
   readonly bases: readonly string[];
+  /** The secret files of the disks. */
+  readonly secrets: readonly string[];
   /** libvirt deletes the state of a TPM together with the domain. */
   readonly hadTpm: boolean;
 }
@@ -32,19 +36,32 @@ async function storageOf({ source, read_only }: Disk): Promise<Storage> {
   return isLocal ? 'local' : 'other';
 }
 
-function adviceFor({ source, format }: Disk, storage: Storage): string {
+function adviceFor(disk: Disk, storage: Storage): string {
+  const { source, format, encryption, backing } = disk;
   const name = nameOfSource(source);
   switch (storage) {
     case 'drbd':
       return `${name} is on DRBD, which Kemari replaces. The disk must be moved first: follow "From DRBD" in docs/migrating.md.`;
     case 'local':
+      if (backing)
+        return `${name} is on a local file system. After the shutdown, copy it to that path on the other node.`;
+      if (encryption)
+        return `${name} is on a local file system. On the other node, copy the secret and create a blank image of the same virtual size: ${creationCommand(disk, name, 'SIZE')}`;
       return `${name} is on a local file system. On the other node, create a blank ${format} image of the same virtual size at that path.`;
     case 'other':
       return `Both nodes must reach the same disk at ${name}, or have a copy each (disk_mode=replicated).`;
   }
 }
 
-export async function nextSteps({ vm, resource, path, allowed, bases, hadTpm }: Imported): Promise<string[]> {
+export async function nextSteps({
+  vm,
+  resource,
+  path,
+  allowed,
+  bases,
+  secrets,
+  hadTpm,
+}: Imported): Promise<string[]> {
   const disks = await Promise.all(vm.disks.map(async (disk) => ({ disk, storage: await storageOf(disk) })));
   const modes = disks
     .filter(({ disk, storage }) => storage !== 'other' && !disk.read_only)
@@ -74,6 +91,12 @@ export async function nextSteps({ vm, resource, path, allowed, bases, hadTpm }: 
     `  virsh undefine --keep-nvram${hadTpm ? ' --keep-tpm' : ''} ${shellWord(vm.name)}`,
     'Then run:',
     `  scp -p ${shellWord(path)} root@OTHER-NODE:${shellWord(path)}`,
+    ...(secrets.length === 0
+      ? []
+      : [
+          `  ssh root@OTHER-NODE mkdir -p -m 700 ${SECRETS_DIR}`,
+          `  scp -p ${secrets.join(' ')} root@OTHER-NODE:${SECRETS_DIR}/`,
+        ]),
     `  ${['pcs resource create', resource, 'ocf:kemari:vm', ...parameters, 'promotable'].join(' ')}`,
   ];
 }

@@ -2,10 +2,11 @@
 import { createHash } from 'node:crypto';
 import * as v from 'valibot';
 import { AgentError } from '../common/error.js';
-import { nameOfSource } from '../domain/disk-source.js';
-import { TPM_MODELS, type Disk, type Vm } from '../domain/vm.js';
-import { digestDisk, readDiskFacts, type DiskLocation } from '../host/disk-facts.js';
+import { isEncrypted, nameOfSource, type DiskStorage } from '../domain/disk-source.js';
+import { TPM_MODELS, type Vm } from '../domain/vm.js';
+import { digestDisk, readDiskFacts } from '../host/disk-facts.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
+import { containerOf, locationOf } from './disk-location.js';
 import type { EngineSpec } from './engine-spec.js';
 import { diskModeOf, isBlank } from './replicated-disks.js';
 
@@ -23,12 +24,12 @@ export const candidate = v.array(candidateDisk);
 export type CandidateDisk = v.InferOutput<typeof candidateDisk>;
 export type Candidate = readonly CandidateDisk[];
 
-export type LocalDisk = Pick<Disk, 'source' | 'format'> & { readonly is_replicated: boolean };
+export type LocalDisk = DiskStorage & { readonly is_replicated: boolean };
 
 export function localDisksOfDomain({ disks }: Vm, values: Pick<ParameterValues, 'disk_mode'>): LocalDisk[] {
-  return disks.flatMap(({ name, source, format, read_only }) => {
-    const mode = diskModeOf(name, values);
-    return read_only || mode === 'shared' ? [] : [{ source, format, is_replicated: mode === 'replicated' }];
+  return disks.flatMap((disk) => {
+    const mode = diskModeOf(disk.name, values);
+    return disk.read_only || mode === 'shared' ? [] : [{ ...disk, is_replicated: mode === 'replicated' }];
   });
 }
 
@@ -41,11 +42,14 @@ export function localDisksOfSpec({ machine }: EngineSpec): LocalDisk[] {
       (disk) =>
         !disk.read_only && !STORE_BUSES.includes(disk.bus) && (disk.marks !== null || disk.assumed_shared),
     )
-    .map(({ source, format, marks }) => ({ source, format, is_replicated: marks !== null }));
+    .map((disk) => ({ ...disk, is_replicated: disk.marks !== null }));
 }
 
-function locationOf({ source, format }: LocalDisk): DiskLocation {
-  return { name: nameOfSource(source), format, is_nbd: source.kind === 'nbd' };
+/** An encrypted disk is compared by its ciphertext, so that no plain text passes through a temporary file. */
+async function digestOf(disk: LocalDisk, bytes: number, signal: AbortSignal): Promise<string> {
+  if (!isEncrypted(disk)) return await digestDisk(locationOf(disk), bytes, signal);
+  const container = containerOf(disk);
+  return await digestDisk(container, (await readDiskFacts(container)).bytes, signal);
 }
 
 /** Reads only the metadata and the first MiB of each disk. */
@@ -73,9 +77,7 @@ export async function withDigests(
   for (const [index, found] of inspected.entries()) {
     const disk = disks[index];
     const isRead = disk !== undefined && !found.is_blank;
-    digested.push(
-      isRead ? { ...found, digest: await digestDisk(locationOf(disk), found.bytes, signal) } : found,
-    );
+    digested.push(isRead ? { ...found, digest: await digestOf(disk, found.bytes, signal) } : found);
   }
   if (fingerprintOf(await inspectCandidate(disks)) !== fingerprintOf(inspected))
     throw new AgentError('refused', 'a disk changed while Kemari read it');

@@ -47,7 +47,7 @@ async function isOnSharedStorage(path: string, vm: Storage, values: Parameters):
   if (isSharedFileSystem(mount.fstype)) return true;
   const copied = replicatedDisks(vm, values);
   for (const { name, source, read_only } of vm.disks) {
-    if (read_only || copied.has(name) || source.kind === 'nbd') continue;
+    if (read_only || copied.has(name) || source.kind !== 'local') continue;
     // The operator may have forgotten disk_mode=replicated. The copies must still be compared before the first boot.
     if (isAssumedShared(name, values) && isLocalFileSystem(mount.fstype)) continue;
     if ((await mountContaining(source.path)).target === mount.target) return true;

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import * as v from 'valibot';
 import type { ResourcePaths } from '../common/paths.js';
 import { epochLimits, linkSettings, tuning, type Tuning } from '../common/tuning.js';
-import type { Cdrom, Vm } from '../domain/vm.js';
+import type { Cdrom, Vm, Vnc } from '../domain/vm.js';
 import { videoBios } from '../host/video-bios.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
 import { replicatedDisks, isAssumedShared } from './replicated-disks.js';
@@ -27,6 +27,8 @@ export const engineSpec = v.strictObject({
   supervisor: v.nullable(v.strictObject({ arguments: v.array(v.string()), log: v.string() })),
   preload: v.string(),
   machine: machineSpec,
+  /** It is not part of the machine, which the peer receives. */
+  vnc_password: v.optional(v.string()),
   tuning,
   limits: epochLimits,
 });
@@ -44,7 +46,7 @@ export function tapName(resource: string, number: number): string {
   return `k${createHash('sha256').update(hashed).digest('hex').slice(0, 10)}`;
 }
 
-/** Serves qcow2 images and NBD exports to the engine. */
+/** Serves qcow2 images, encrypted images and network sources to the engine. */
 export const STORAGE_DAEMON = '/usr/bin/qemu-storage-daemon';
 
 /** QEMU's executable on this host. */
@@ -52,8 +54,8 @@ export function qemuOf(vm: Vm): string {
   return vm.emulator ?? '/usr/bin/qemu-system-x86_64';
 }
 
-/** QEMU uses the same drive devices for SATA and IDE. */
-const DRIVE_BUS = { scsi: 'scsi', sata: 'ide', ide: 'ide' } as const;
+/** QEMU uses the same drive devices for SATA and IDE, and for SCSI and USB. */
+const DRIVE_BUS = { scsi: 'scsi', usb: 'scsi', sata: 'ide', ide: 'ide' } as const;
 
 function cdromOf({
   name,
@@ -69,6 +71,15 @@ function cdromOf({
     medium: medium ?? null,
     ...(format !== 'raw' && { format }),
     properties: { ...properties, ...(boot_order !== undefined && { bootindex: String(boot_order) }) },
+  };
+}
+
+function vncOf({ address, port, has_password, password_expires_s }: Vnc): MachineSpec['vnc'] {
+  return {
+    address,
+    port: port ?? null,
+    ...(has_password && { has_password }),
+    ...(password_expires_s !== undefined && { password_expires_s }),
   };
 }
 
@@ -107,7 +118,7 @@ function machineOf(vm: Vm, values: ParameterValues, paths: ResourcePaths): Machi
     })),
     rng: vm.rng ? { ...vm.rng, rate: vm.rng.rate ?? null } : null,
     video: vm.video ? { ...vm.video, firmware: videoBios() } : null,
-    vnc: vm.vnc ? { address: vm.vnc.address, port: vm.vnc.port ?? null } : null,
+    vnc: vm.vnc ? vncOf(vm.vnc) : null,
     qemu_arguments: [...vm.qemu_arguments],
     ...(vm.rtc_timezone !== undefined && { rtc_timezone: vm.rtc_timezone }),
     ...(vm.firmware_format && { firmware_format: vm.firmware_format }),
@@ -154,6 +165,7 @@ export function translate(
     supervisor: { arguments: [...supervisor], log: paths.log },
     preload: join(libraryDir, 'libkemari_qemu.so'),
     machine: machineOf(vm, values, paths),
+    ...(vm.vnc?.password && { vnc_password: vm.vnc.password() }),
     tuning: tuningOf(values),
     limits: limitsOf(values),
   };

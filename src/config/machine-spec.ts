@@ -2,6 +2,7 @@
 import * as v from 'valibot';
 import { port } from '../domain/port.js';
 import { CRASH_ACTIONS, NIC_MODELS, SCHEDULERS, TPM_MODELS, WATCHDOG_ACTIONS } from '../domain/vm.js';
+import { diskStorageSpec, ioLimitsSpec } from './storage-spec.js';
 
 const properties = v.record(v.string(), v.string());
 const virtio = v.optional(v.picklist(['legacy', 'transitional', 'modern']));
@@ -49,11 +50,8 @@ export const machineSpec = v.strictObject({
   disks: v.array(
     v.strictObject({
       name: v.optional(v.string()),
-      source: v.variant('kind', [
-        v.strictObject({ kind: v.literal('local'), path: v.string() }),
-        v.strictObject({ kind: v.literal('nbd'), host: v.string(), port: v.number(), export: v.string() }),
-      ]),
-      format,
+      ...diskStorageSpec,
+      io_limits: v.optional(ioLimitsSpec),
       bus: v.optional(v.picklist(['virtio', 'scsi', 'ide', 'pflash', ...TPM_MODELS])),
       ...attachment,
       read_only: v.boolean(),
@@ -74,7 +72,14 @@ export const machineSpec = v.strictObject({
   video: v.nullable(
     v.strictObject({ memory_mib: v.number(), firmware: v.string(), properties: v.optional(properties) }),
   ),
-  vnc: v.nullable(v.strictObject({ address: v.string(), port: v.nullable(v.number()) })),
+  vnc: v.nullable(
+    v.strictObject({
+      address: v.string(),
+      port: v.nullable(v.number()),
+      has_password: v.optional(v.boolean()),
+      password_expires_s: v.optional(v.number()),
+    }),
+  ),
   cdroms: v.optional(
     v.array(
       v.strictObject({

@@ -1,10 +1,12 @@
 import { open } from 'node:fs/promises';
 import { AgentError } from '../common/error.js';
 import { STORE_NAMES, type StoreName } from '../common/store-summary.js';
-import { nameOfSource } from '../domain/disk-source.js';
-import type { Disk, Vm } from '../domain/vm.js';
+import { nameOfSource, type DiskStorage } from '../domain/disk-source.js';
+import type { Vm } from '../domain/vm.js';
+import { readRange } from '../host/disk-facts.js';
 import { isUnwritten } from '../host/images.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
+import { containerOf, locationOf } from './disk-location.js';
 
 /**
  * Names of the writable disks that are replicated. The device stores do not count as disks here; see device-store.ts.
@@ -68,9 +70,25 @@ export async function inspectDiskReplicas(
   return (await Promise.all(copies.map(isBlank))).every(Boolean) ? 'blank' : 'written';
 }
 
-export async function isBlank({ source, format }: Pick<Disk, 'source' | 'format'>): Promise<boolean> {
-  if (source.kind === 'nbd' || format !== 'raw')
-    return isUnwritten(nameOfSource(source), format, BEGINNING_BYTES);
+/** The offset of the ciphertext in a raw LUKS1 image. The header stores it in sectors, at byte 104. */
+async function payloadOffset(disk: DiskStorage): Promise<number> {
+  const header = await readRange(containerOf(disk), 0, 512);
+  if (header.toString('latin1', 0, 8) === 'LUKS\xba\xbe\x00\x01') return header.readUInt32BE(104) * 512;
+  throw new AgentError(
+    'missing-requirement',
+    `${nameOfSource(disk.source)} has no LUKS1 header: see "Encrypted disks" in docs/storage.md`,
+  );
+}
+
+/** A LUKS payload that was never written decrypts to random data, so its ciphertext decides. */
+export async function isBlank(disk: DiskStorage): Promise<boolean> {
+  const { source, format, encryption } = disk;
+  if (format !== 'raw' || (source.kind === 'nbd' && !encryption))
+    return isUnwritten(locationOf(disk), BEGINNING_BYTES);
+  if (source.kind !== 'local' || encryption) {
+    const offset = encryption ? await payloadOffset(disk) : 0;
+    return (await readRange(containerOf(disk), offset, BEGINNING_BYTES)).every((byte) => byte === 0);
+  }
   const file = await open(source.path);
   try {
     const { buffer, bytesRead } = await file.read(new Uint8Array(BEGINNING_BYTES), 0, BEGINNING_BYTES, 0);

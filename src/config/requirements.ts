@@ -1,7 +1,7 @@
 import { constants } from 'node:fs';
 import { access, stat } from 'node:fs/promises';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
-import { isRaw } from '../domain/disk-source.js';
+import { isRaw, type Image } from '../domain/disk-source.js';
 import type { Disk, Vm } from '../domain/vm.js';
 import { installCommand } from '../host/install-hint.js';
 import { mountsOf } from '../host/mounts.js';
@@ -9,6 +9,8 @@ import { installedEmulator, isExecutable } from '../host/qemu.js';
 import { videoBios } from '../host/video-bios.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
 import { replicatedDisks } from './replicated-disks.js';
+import { creationCommand } from './disk-location.js';
+import { checkSecrets } from './secrets.js';
 import { STORAGE_DAEMON, qemuOf } from './engine-spec.js';
 import { checkNvram } from './store-file.js';
 import { checkSyncKey } from './sync-key.js';
@@ -30,7 +32,12 @@ export async function checkRequirements(vm: Vm, values: ParameterValues): Promis
     });
   }
   const copied = replicatedDisks(vm, values);
-  for (const disk of vm.disks) await checkDisk(disk, copied.has(disk.name));
+  await checkSecrets(vm.disks);
+  for (const disk of vm.disks) {
+    await checkDisk(disk, copied.has(disk.name));
+    for (const base of disk.backing ?? [])
+      await checkDisk({ ...base, name: disk.name, read_only: true }, false);
+  }
   if (!vm.disks.every(isRaw) || vm.nvram?.format === 'qcow2') await checkStorageDaemon();
   if (vm.nvram) await checkNvram(vm.nvram);
   if (vm.tpm) await checkSwtpm();
@@ -75,23 +82,28 @@ async function checkStorageDaemon(): Promise<void> {
 }
 
 /** Explains how to create the storage for a disk replica. */
-function howToMake(path: string, format: Disk['format']): string {
+function howToMake(path: string, image: Image): string {
+  if (image.encryption) return 'create it as "Encrypted disks" in docs/storage.md describes';
   if (path.startsWith('/dev/'))
     return `create a zeroed volume of the peer's size (lvcreate, then blkdiscard -z ${path})`;
-  const command = format === 'raw' ? `truncate -s 10G ${path}` : `qemu-img create -f ${format} ${path} 10G`;
+  const command = isRaw(image) ? `truncate -s 10G ${path}` : creationCommand(image, path, '10G');
   return `create an empty image of the peer's size (${command})`;
 }
 
 /** Does not open the disk, because the peer may be writing to it. */
-async function checkDisk({ name, source, format, read_only }: Disk, isReplicated: boolean): Promise<void> {
-  // The engine checks NBD exports.
-  if (source.kind === 'nbd') return;
+async function checkDisk(
+  disk: Image & Pick<Disk, 'name' | 'read_only'>,
+  isReplicated: boolean,
+): Promise<void> {
+  const { name, source, read_only } = disk;
+  // The engine checks network sources.
+  if (source.kind !== 'local') return;
   const { path } = source;
   const failure = (why: string, cause?: unknown): AgentError =>
     new AgentError('missing-requirement', `disk ${name}: ${path} ${why}`, { cause });
   const found = await stat(path).catch((error: unknown) => {
     throw failure(
-      `was not found (${systemCodeOf(error) ?? messageOf(error)}): ${isReplicated ? howToMake(path, format) : 'attach the shared storage on this host'}`,
+      `was not found (${systemCodeOf(error) ?? messageOf(error)}): ${isReplicated ? howToMake(path, disk) : 'attach the shared storage on this host'}`,
       error,
     );
   });
@@ -99,7 +111,7 @@ async function checkDisk({ name, source, format, read_only }: Disk, isReplicated
     throw failure('is not a file or a block device: correct the path');
   if (found.isFile() && found.size === 0)
     throw failure(
-      `is empty: ${format === 'raw' ? `set its size (truncate -s 10G ${path})` : `create an image (qemu-img create -f ${format} ${path} 10G)`}`,
+      `is empty: ${isRaw(disk) ? `set its size (truncate -s 10G ${path})` : `create an image (${creationCommand(disk, path, '10G')})`}`,
     );
   await access(path, read_only ? constants.R_OK : constants.R_OK | constants.W_OK).catch((error: unknown) => {
     throw failure(

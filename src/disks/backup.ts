@@ -1,11 +1,12 @@
-import { readFile } from 'node:fs/promises';
 import { AgentError, messageOf } from '../common/error.js';
+import { isEncrypted } from '../domain/disk-source.js';
 import { mountContaining } from '../host/mounts.js';
 import { readSpec } from '../state/launch.js';
 import { pendingChanges } from '../state/pending-changes.js';
 import { askSupervisor } from '../supervisor/client/client.js';
 import { FREEZE_TIMES } from '../supervisor/freeze/file-system-freeze.js';
 import { BackupDirectory } from './backup-directory.js';
+import { readXmlForBackup } from './backup-xml.js';
 import { imageFileOf } from './check-storage.js';
 import { sha256 } from './checksum.js';
 import { engineOf, type ConfiguredVm } from './configured-vm.js';
@@ -43,6 +44,10 @@ export async function backUp(vm: ConfiguredVm, options: BackupOptions, report: R
     report.warn(
       `the backup gets ${values.config}, which differs from the running guest: ${pending.join(', ')}`,
     );
+  for (const { name } of disks.filter(isEncrypted))
+    report.warn(
+      `${name} is encrypted, but its backup is not: keep ${options.directory} on encrypted storage`,
+    );
   const socket = await diskSocketOf(paths);
   const freezes = options.freeze && (await readSpec(paths)).machine.guest_agent !== undefined;
   const ask = (command: 'freeze' | 'thaw') =>
@@ -55,7 +60,7 @@ export async function backUp(vm: ConfiguredVm, options: BackupOptions, report: R
   const lease = { isHeld: false };
 
   const names = disks.map(({ name }) => name);
-  const [xml, mounts] = [await readFile(values.config), await mountsOfImages(vm)];
+  const [xml, mounts] = [await readXmlForBackup(values.config), await mountsOfImages(vm)];
   const directory = await BackupDirectory.create(options.directory, names, xml);
   let ids: readonly string[] = [];
   const copy = (overlays: readonly Overlay[]) =>

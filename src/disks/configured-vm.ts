@@ -6,7 +6,7 @@ import { libraryDir, pathsOf, type Environment, type ResourcePaths } from '../co
 import { locateStores } from '../config/device-store.js';
 import { readVm } from '../config/read-config.js';
 import { replicatedDisks } from '../config/replicated-disks.js';
-import type { DiskFormat, DiskSource } from '../domain/disk-source.js';
+import type { DiskStorage } from '../domain/disk-source.js';
 import type { Vm } from '../domain/vm.js';
 import { withTexts } from '../pacemaker/parameter-texts.js';
 import { readParameters, type ParameterValues } from '../pacemaker/parameters.js';
@@ -14,11 +14,9 @@ import { vmResources } from '../pacemaker/resources.js';
 import { cib, nodeName } from '../pacemaker/tools.js';
 import { parametersInEffect } from './parameters-in-effect.js';
 
-export interface NamedDisk {
+export interface NamedDisk extends DiskStorage {
   /** The target name in the domain XML, `nvram` or `tpm`. */
   readonly name: string;
-  readonly source: DiskSource;
-  readonly format: DiskFormat;
   readonly read_only: boolean;
   readonly is_replicated: boolean;
 }
@@ -65,9 +63,7 @@ export async function readConfiguredVm(argument: string, given: Environment): Pr
 
 async function namedDisks(vm: Vm, values: ParameterValues): Promise<NamedDisk[]> {
   const replicated = replicatedDisks(vm, values);
-  const disks = vm.disks.map(({ name, source, format, read_only }): NamedDisk => {
-    return { name, source, format, read_only, is_replicated: replicated.has(name) };
-  });
+  const disks = vm.disks.map((disk): NamedDisk => ({ ...disk, is_replicated: replicated.has(disk.name) }));
   const stores = (await locateStores(vm, values)).map(({ name, path, format, mode }): NamedDisk => {
     return {
       name,

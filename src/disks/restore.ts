@@ -1,5 +1,4 @@
 import { randomUUID } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
 import { wallClock } from '../common/clock.js';
 import { eraOf } from '../common/era.js';
 import { AgentError, messageOf } from '../common/error.js';
@@ -20,6 +19,7 @@ import {
   markRestoreIncomplete,
   requireNoRunningRestore,
 } from '../state/restore-marker.js';
+import { readXmlForBackup } from './backup-xml.js';
 import { checkStorage } from './check-storage.js';
 import { engineOf, type ConfiguredVm, type NamedDisk } from './configured-vm.js';
 import { decideRestore, whyBackupDiffers } from './decide-restore.js';
@@ -84,7 +84,7 @@ async function checkRestore(
         `${peer} is offline and keeps its disks until you run kemari invalidate ${vm.paths.resource} there`,
       );
   await checkTargets();
-  if (xml?.equals(await readFile(vm.values.config)) === false)
+  if (xml?.equals(await readXmlForBackup(vm.values.config)) === false)
     report.warn(`${vm.values.config} differs from ${DOMAIN_FILE} in the backup and stays unchanged`);
   const names = disks.map(({ name }) => name);
   await backup.verify(names, signal, report);

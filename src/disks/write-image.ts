@@ -6,7 +6,11 @@ import { execa } from 'execa';
 import * as v from 'valibot';
 import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
+import { checkDiskAccess } from '../config/disk-access.js';
+import { creationArguments, locationOf } from '../config/disk-location.js';
+import { checkSecrets } from '../config/secrets.js';
 import { nameOfSource } from '../domain/disk-source.js';
+import { imageArguments, infoArguments } from '../host/images.js';
 import { imageFileOf } from './check-storage.js';
 import type { NamedDisk } from './configured-vm.js';
 
@@ -25,9 +29,11 @@ function failure(
 
 /** Changes nothing. @throws AgentError refused if the disk is unreachable, in use or smaller than `bytes` */
 export async function checkTarget(disk: NamedDisk, bytes: number): Promise<void> {
+  await checkSecrets([disk]);
   if (missingFile(disk) !== undefined) return;
+  await checkDiskAccess([disk]);
   const target = nameOfSource(disk.source);
-  const args = ['info', '--output=json', '-f', disk.format, target];
+  const args = infoArguments(locationOf(disk));
   const result = await execa('qemu-img', args, { reject: false, timeout: limits.action_ms });
   if (result.failed) throw failure(`failed to open ${target}; delete a damaged image to recreate it`, result);
   const size = v.parse(v.object({ 'virtual-size': v.number() }), JSON.parse(result.stdout))['virtual-size'];
@@ -48,7 +54,7 @@ export async function createMissingImage(disk: NamedDisk, bytes: number): Promis
   await rm(temporary, { force: true });
   // qemu-img would make the file readable for all users.
   await writeFile(temporary, '', { flag: 'wx', mode: 0o600 });
-  const args = ['create', '-f', disk.format, temporary, String(bytes)];
+  const args = [...creationArguments(disk), temporary, String(bytes)];
   const result = await execa('qemu-img', args, { reject: false, timeout: limits.action_ms });
   if (result.failed) throw failure(`failed to create ${path}`, result);
   await flush(temporary);
@@ -63,7 +69,7 @@ async function flush(path: string): Promise<void> {
 }
 
 /**
- * Overwrites the disk in place. `is_new` means that it contains only zeroes.
+ * Overwrites the disk in place. `is_new` means that its image was never written.
  * @param image a `json:` name that states the format
  * @throws AgentError refused
  */
@@ -75,9 +81,11 @@ export async function writeImage(
 ): Promise<void> {
   const target = nameOfSource(disk.source);
   // The default cache mode of `convert` never flushes.
-  const how = ['-p', '-n', '-t', 'none', '-O', disk.format];
-  if (disk.is_new) how.push('--target-is-zero');
-  const child = execa('qemu-img', ['convert', ...how, image, target], {
+  const how = ['-p', '-n', '-t', 'none'];
+  // A new image shows the data of its base, and a new LUKS payload decrypts to random data.
+  const isZero = disk.is_new && !disk.backing && !(disk.encryption && disk.format === 'raw');
+  if (isZero) how.push('--target-is-zero');
+  const child = execa('qemu-img', ['convert', ...how, image, ...imageArguments(locationOf(disk), '-O')], {
     reject: false,
     stdin: 'ignore',
     buffer: { stdout: false },

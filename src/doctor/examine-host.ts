@@ -17,6 +17,10 @@ export interface HostVm {
   readonly reports_panic: boolean;
   /** Defined if the guest has a TPM. `problem`: why swtpm cannot be used. */
   readonly tpm?: { readonly problem: string | null } | undefined;
+  /** Why a secret file of the disks cannot be used. */
+  readonly secret_error?: string | undefined;
+  /** The path of the domain XML, if it contains the display password and is not private. */
+  readonly exposed_password?: string | undefined;
   /** libvirt's definition of the same guest. `is_config`: the resource uses that very file. */
   readonly libvirt?: (DefinedDomain & { readonly is_config: boolean }) | undefined;
 }
@@ -60,6 +64,7 @@ export function examineHost(host: HostEvidence): readonly Finding[] {
     ...host.links.map((link) => ({ about: `sync link to ${link.peer}`, ...examineLink(link) })),
     ...host.vms.flatMap((vm) => about(`domain of ${vm.id}`, examineDomain(vm))),
     ...host.vms.flatMap((vm) => about(`TPM of ${vm.id}`, examineTpm(vm))),
+    ...host.vms.flatMap((vm) => about(`secrets of ${vm.id}`, examineSecrets(vm))),
     ...host.vms.flatMap((vm) => about(`libvirt definition of ${vm.id}`, examineLibvirt(vm))),
   ];
 }
@@ -168,6 +173,18 @@ function examineDomain({ config_error, reports_panic }: HostVm): Result[] {
       "add <panic model='isa'/> to <devices>, and set <on_crash> (see docs/monitoring.md)",
     ),
   ];
+}
+
+function examineSecrets({ secret_error, exposed_password: xml }: HostVm): Result[] {
+  const results: Result[] = [];
+  if (secret_error !== undefined) results.push(bad(secret_error, 'see "Secrets" in docs/security.md'));
+  if (xml !== undefined)
+    results.push({
+      verdict: 'weak',
+      says: `other users can read the display password in ${xml}`,
+      remedy: `chown root ${shellWord(xml)} && chmod 600 ${shellWord(xml)}`,
+    });
+  return results;
 }
 
 function examineTpm({ tpm }: HostVm): Result[] {

@@ -5,6 +5,8 @@ import { bridgeOptions } from './network-name.js';
 
 /** Facts about the whole domain that decide how single elements are translated. */
 export interface Platform {
+  /** In lower case, and not validated. */
+  readonly uuid: string;
   /** Otherwise the chipset is i440FX. */
   readonly isQ35: boolean;
   readonly isWindows: boolean;
@@ -46,6 +48,7 @@ export function platformOf(root: Element): Platform {
   const metadata = childOf(root, 'metadata');
   const hasHyperv = childOf(childOf(root, 'features'), 'hyperv') !== undefined;
   return {
+    uuid: childOf(root, 'uuid')?.text.toLowerCase() ?? '',
     isQ35: machine.includes('q35'),
     isWindows: hasHyperv || (metadata !== undefined && namesWindows(metadata)),
     isBasic: isBasicDomain(root),

@@ -1,10 +1,12 @@
-import type { DiskFormat, DiskSource } from './disk-source.js';
+import type { DiskFormat, DiskStorage } from './disk-source.js';
 import type { Port } from './port.js';
 
 export const NIC_MODELS = ['virtio', 'e1000', 'e1000e', 'rtl8139', 'pcnet'] as const;
 export const TPM_MODELS = ['tpm-crb', 'tpm-tis'] as const;
 export const WATCHDOG_ACTIONS = ['reset', 'shutdown', 'poweroff', 'pause', 'inject-nmi', 'none'] as const;
 export const CRASH_ACTIONS = ['destroy', 'restart', 'preserve'] as const;
+export const IO_DIRECTIONS = ['total', 'read', 'write'] as const;
+export const IO_UNITS = ['bytes', 'iops'] as const;
 export const SCHEDULERS = ['batch', 'idle', 'fifo', 'rr'] as const;
 
 /** The virtual machine that a domain XML defines. `check-config --json` prints it, so field names are public. */
@@ -49,8 +51,8 @@ export interface Vm {
   readonly rng: Rng | undefined;
   /** A standard VGA adapter. */
   readonly video: ({ readonly memory_mib: number } & Pick<Attachment, 'properties'>) | undefined;
-  /** The VNC listener on the primary. Without a port, it uses the first free port from 5900. */
-  readonly vnc: { readonly address: string; readonly port: number | undefined } | undefined;
+  /** The VNC listener on the primary. */
+  readonly vnc: Vnc | undefined;
   readonly guest_agent: GuestAgent | undefined;
   /** Defined if the guest has a watchdog. */
   readonly on_watchdog: (typeof WATCHDOG_ACTIONS)[number] | undefined;
@@ -140,19 +142,44 @@ export interface NetworkInterface extends Attachment {
   readonly mtu?: number;
 }
 
-export interface Disk extends Attachment {
+export interface Disk extends Attachment, DiskStorage {
   /** The target name, such as vda. */
   readonly name: string;
   /** Absent for virtio. */
-  readonly bus?: 'scsi' | 'sata' | 'ide';
-  readonly source: DiskSource;
-  readonly format: DiskFormat;
+  readonly bus?: 'scsi' | 'sata' | 'ide' | 'usb';
+  readonly io_limits?: IoLimits;
   readonly read_only: boolean;
   readonly serial: string | undefined;
   /** The failed requests that pause the guest. Absent if the guest receives all errors. */
   readonly error_policy?: { readonly stop_on_read: boolean; readonly stop_on_write: boolean };
   /** The firmware tries the lowest number first. */
   readonly boot_order: number | undefined;
+}
+
+export interface IoLimits {
+  readonly rates: IoRate[];
+  /** A larger request counts as several operations. */
+  readonly operation_bytes: number | undefined;
+  /** The disks of a group share their limits. */
+  readonly group: string | undefined;
+}
+
+export interface IoRate {
+  readonly direction: (typeof IO_DIRECTIONS)[number];
+  readonly unit: (typeof IO_UNITS)[number];
+  readonly per_s: number;
+  readonly burst?: { readonly per_s: number; readonly length_s: number };
+}
+
+export interface Vnc {
+  readonly address: string;
+  /** The default is the first free port from 5900. */
+  readonly port: number | undefined;
+  readonly has_password?: true;
+  /** Returns the password. JSON and log output omit a function. */
+  readonly password?: () => string;
+  /** Unix time. */
+  readonly password_expires_s?: number;
 }
 
 export interface Cdrom {

@@ -8,15 +8,8 @@ import { execa } from 'execa';
 import * as v from 'valibot';
 import { limits } from '../common/limits.js';
 import { BlockHash } from './block-hash.js';
-import { dataExtents } from './images.js';
+import { dataExtents, imageArguments, infoArguments, openTimeoutOf, type DiskLocation } from './images.js';
 import { isSharedFileSystem, mountContaining } from './mounts.js';
-
-/** A path or an NBD address, and the format of the data behind it. */
-export interface DiskLocation {
-  readonly name: string;
-  readonly format: 'raw' | 'qcow2';
-  readonly is_nbd: boolean;
-}
 
 export interface DiskFacts {
   /** The size that the guest sees. */
@@ -36,29 +29,33 @@ const imageInfo = v.pipe(v.string(), v.parseJson(), v.object({ 'virtual-size': v
 
 /** Identifies the storage by the same properties as the engine; see identity.rs. */
 export async function readDiskFacts(disk: DiskLocation): Promise<DiskFacts> {
-  if (disk.is_nbd) return { bytes: await virtualSize(disk), modified_ms: null, identity: disk.name };
+  if (disk.is_remote) return { bytes: await virtualSize(disk), modified_ms: null, identity: disk.name };
   const found = await stat(disk.name, { bigint: true });
   if (!found.isFile()) {
     const folder = sysfsFolder(found.rdev);
-    const bytes =
-      disk.format === 'raw'
-        ? Number(await readValue(folder, 'size')) * SECTOR_BYTES
-        : await virtualSize(disk);
+    const bytes = isPlainFile(disk)
+      ? Number(await readValue(folder, 'size')) * SECTOR_BYTES
+      : await virtualSize(disk);
     return { bytes, modified_ms: null, identity: await deviceIdentity(folder) };
   }
   const mount = await mountContaining(disk.name).catch(() => undefined);
   // New local file systems assign the same inode numbers. The clients of a file server may report different birth times.
   const birth = mount && isSharedFileSystem(mount.fstype) ? '' : ` of ${found.birthtimeNs}`;
   return {
-    bytes: disk.format === 'raw' ? Number(found.size) : await virtualSize(disk),
+    bytes: isPlainFile(disk) ? Number(found.size) : await virtualSize(disk),
     modified_ms: Number(found.mtimeMs),
     identity: `inode ${found.ino}${birth}`,
   };
 }
 
-async function virtualSize({ name, format }: DiskLocation): Promise<number> {
-  const args = ['info', '--force-share', '--output=json', '-f', format, '--', name];
-  const { stdout } = await execa('qemu-img', args, { timeout: limits.mounts_ms });
+/** Whether the guest sees the bytes of a local file or device unchanged. */
+function isPlainFile({ format, blockdev }: DiskLocation): boolean {
+  return format === 'raw' && !blockdev;
+}
+
+async function virtualSize(disk: DiskLocation): Promise<number> {
+  const args = infoArguments(disk, '--force-share');
+  const { stdout } = await execa('qemu-img', args, { timeout: openTimeoutOf(disk) });
   return v.parse(imageInfo, stdout)['virtual-size'];
 }
 
@@ -90,7 +87,7 @@ export async function digestDisk(disk: DiskLocation, bytes: number, signal: Abor
   const folder = await mkdtemp(join(tmpdir(), 'kemari-digest-'));
   let offset = 0;
   try {
-    for await (const { start, length } of dataExtents(disk.name, disk.format)) {
+    for await (const { start, length } of dataExtents(disk.name, disk.format, disk)) {
       offset = Math.max(offset, start - (start % PART_BYTES));
       for (; offset < Math.min(start + length, bytes); offset += PART_BYTES) {
         const size = Math.min(PART_BYTES, bytes - offset);
@@ -103,6 +100,18 @@ export async function digestDisk(disk: DiskLocation, bytes: number, signal: Abor
   return hash.digest();
 }
 
+/** Reads up to `size` bytes. A disk that is not a plain file passes through a temporary file. */
+export async function readRange(disk: DiskLocation, offset: number, size: number): Promise<Buffer> {
+  const { bytes } = await readDiskFacts(disk);
+  const part = { offset, size: Math.min(size, bytes - offset) };
+  const folder = await mkdtemp(join(tmpdir(), 'kemari-range-'));
+  try {
+    return await readPart(disk, part, join(folder, 'part'), AbortSignal.timeout(limits.action_ms));
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
 /** qemu-img converts the part of an image to the file `scratch`. */
 async function readPart(
   disk: DiskLocation,
@@ -110,7 +119,7 @@ async function readPart(
   scratch: string,
   signal: AbortSignal,
 ): Promise<Buffer> {
-  if (disk.format === 'raw' && !disk.is_nbd)
+  if (isPlainFile(disk))
     return await buffer(
       createReadStream(disk.name, {
         start: offset,
@@ -119,17 +128,13 @@ async function readPart(
         signal,
       }),
     );
-  const file = { driver: disk.format, file: await protocolOf(disk) };
-  const source = `json:${JSON.stringify({ driver: 'raw', offset, size, file })}`;
-  await execa('qemu-img', ['convert', '--force-share', '-O', 'raw', source, scratch], {
+  const { name, format, blockdev } = disk;
+  const file = blockdev?.node ?? { driver: format, file: { filename: name } };
+  const part = { node: { driver: 'raw', offset, size, file }, objects: blockdev?.objects ?? [] };
+  const source = imageArguments({ ...disk, blockdev: part });
+  await execa('qemu-img', ['convert', '--force-share', '-O', 'raw', ...source, scratch], {
     timeout: limits.action_ms,
     cancelSignal: signal,
   });
   return await readFile(scratch);
-}
-
-async function protocolOf({ name, is_nbd }: DiskLocation): Promise<Record<string, unknown>> {
-  if (!is_nbd) return { driver: (await stat(name)).isFile() ? 'file' : 'host_device', filename: name };
-  const [, host = '', port, exported] = /^nbd:\/\/\[?(.*?)\]?:(\d+)\/(.*)$/s.exec(name) ?? [];
-  return { driver: 'nbd', server: { type: 'inet', host, port }, export: exported };
 }

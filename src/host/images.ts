@@ -4,17 +4,63 @@ import * as v from 'valibot';
 import { limits } from '../common/limits.js';
 import type { DiskFormat } from '../domain/disk-source.js';
 
+/** The options of a QEMU block node. */
+export type BlockNode = { readonly driver: string } & Readonly<Record<string, unknown>>;
+
+/** A path or a URL, and the format of the data behind it. */
+export interface DiskLocation {
+  readonly name: string;
+  readonly format: DiskFormat;
+  readonly is_remote: boolean;
+  /** Absent if the path and the format suffice. `objects` are the values of `--object`, which name the secret files. */
+  readonly blockdev?: { readonly node: BlockNode; readonly objects: readonly string[] };
+}
+
+type Openable = Omit<DiskLocation, 'is_remote'>;
+
+/** The arguments that make qemu-img open the disk. The last one is its file name. */
+export function imageArguments({ name, format, blockdev }: Openable, formatOption = '-f'): string[] {
+  if (!blockdev) return [formatOption, format, name];
+  const { node, objects } = blockdev;
+  const secrets = objects.flatMap((object) => ['--object', object]);
+  return [...secrets, formatOption, node.driver, `json:${JSON.stringify(node)}`];
+}
+
+/** The arguments of `qemu-img info`. It opens no base image, and rejects options for one. */
+export function infoArguments({ blockdev, ...disk }: Openable, ...options: string[]): string[] {
+  const top = blockdev && { ...blockdev, node: { ...blockdev.node, backing: undefined } };
+  return ['info', '--output=json', ...options, ...imageArguments({ ...disk, ...(top && { blockdev: top }) })];
+}
+
+/** A login to a storage server and the derivation of a LUKS key take longer than opening a file. */
+export function openTimeoutOf({ blockdev }: Openable): number {
+  return blockdev ? limits.action_ms : limits.mounts_ms;
+}
+
 /** What `qemu-img map` prints. */
 const extents = v.array(v.object({ zero: v.boolean() }));
 
-/** Whether the allocation map of an image file or NBD export shows its first `bytes` bytes as zero. */
-export async function isUnwritten(image: string, format: DiskFormat, bytes: number): Promise<boolean> {
-  const args = ['map', '--force-share', '--output=json', `--max-length=${bytes}`, '-f', format, image];
-  const { stdout } = await execa('qemu-img', args, {
-    timeout: limits.mounts_ms,
+function mapArguments(disk: DiskLocation, bytes: number): string[] {
+  return ['map', '--force-share', '--output=json', `--max-length=${bytes}`, ...imageArguments(disk)];
+}
+
+/** Whether the allocation map of a disk shows its first `bytes` bytes as zero. */
+export async function isUnwritten(disk: DiskLocation, bytes: number): Promise<boolean> {
+  const { stdout } = await execa('qemu-img', mapArguments(disk, bytes), {
+    timeout: openTimeoutOf(disk),
     maxBuffer: limits.cib_bytes,
   });
   return v.parse(extents, JSON.parse(stdout)).every(({ zero }) => zero);
+}
+
+/** Opens the disk for reading, and returns QEMU's reason if that fails. Unlike `qemu-img info`, this tries the passphrase. */
+export async function whyUnopenable(disk: DiskLocation): Promise<string | undefined> {
+  const options = { reject: false, timeout: openTimeoutOf(disk) } as const;
+  const { failed, timedOut, stderr } = await execa('qemu-img', mapArguments(disk, 4096), options);
+  if (!failed) return undefined;
+  if (timedOut) return 'the storage does not answer';
+  const last = stderr.split('\n').at(-1) ?? '';
+  return last.replace(/^qemu-img: (Could not open '.*}': )?/, '') || 'qemu-img failed';
 }
 
 /** Copies a small image into another format. */
@@ -44,8 +90,14 @@ const extent = v.object({ start: v.number(), length: v.number(), zero: v.boolean
 export async function* dataExtents(
   image: string,
   format: DiskFormat = 'raw',
+  options: Pick<DiskLocation, 'blockdev'> = {},
 ): AsyncGenerator<{ start: number; length: number }> {
-  const args = ['map', '--force-share', '--output=json', '-f', format, image];
+  const args = [
+    'map',
+    '--force-share',
+    '--output=json',
+    ...imageArguments({ ...options, name: image, format }),
+  ];
   const child = execa('qemu-img', args, { stdin: 'ignore', buffer: { stdout: false } });
   try {
     // qemu-img prints one extent per line. The whole list of a fragmented image may not fit in memory.

@@ -1,4 +1,5 @@
-// libvirt opens the base images that <backingStore> names. The engine opens those that the image headers name.
+// libvirt opens the base images that <backingStore> names. The engine opens those that the image headers name, unless a base
+// needs a secret or a login, which only the XML can provide.
 import { quote } from '../common/error.js';
 import { printable } from '../common/printable.js';
 import { shellWord } from '../common/shell-word.js';
@@ -29,6 +30,13 @@ function storesOf(parent: Element): Element[] {
   return store ? [store, ...storesOf(store)] : [];
 }
 
+/** Whether the engine follows the XML for a chain with this base. See also `needsXml` in domain/devices/disk-backend.ts. */
+function isFollowed(store: Element): boolean {
+  const protocol = attributeAt(store, 'source', 'protocol');
+  const encryption = find(store, 'encryption') ?? find(store, 'source/encryption');
+  return protocol === 'rbd' || protocol === 'iscsi' || encryption !== undefined;
+}
+
 async function isSame(store: Element, base: BaseImage | undefined, host: HostProbes): Promise<boolean> {
   const hasSource = find(store, 'source') !== undefined;
   if (!hasSource || !base) return !hasSource && !base;
@@ -53,7 +61,7 @@ function differenceOf(store: Element, image: string, base: BaseImage | undefined
 async function inspectChain(disk: Element, image: string, host: HostProbes): Promise<Chain> {
   const stores = storesOf(disk);
   const declared = { disk, bases: stores.flatMap((store) => pathOf(store) ?? []), isConfirmed: false };
-  const actual = await host.baseImages(image);
+  const actual = stores.some(isFollowed) ? undefined : await host.baseImages(image);
   if (!actual) return declared;
   for (const [depth, store] of stores.entries()) {
     const parent = actual[depth - 1];

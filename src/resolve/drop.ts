@@ -2,6 +2,13 @@ import { findAll, type XmlDocument } from '../common/xml.js';
 import type { Finding } from '../domain/finding.js';
 import { inspectDomain, type Allowed } from '../domain/read-domain.js';
 import type { RefusedFeature } from '../domain/support/refused.js';
+import { DROPPABLE } from '../domain/support/table.js';
+
+/** The display password is never refused, and consists of attributes. */
+const PASSWORD = 'graphics-password';
+
+/** The values of `kemari import --drop`. */
+export const DROP_KINDS: readonly string[] = [...DROPPABLE, PASSWORD];
 
 /** What the removal of a feature means, where that is more than a missing device or setting. */
 const EFFECTS: Readonly<Record<string, string>> = {
@@ -24,7 +31,7 @@ const EFFECTS: Readonly<Record<string, string>> = {
   'xen-loader': 'the guest now boots with SeaBIOS',
   'host-smbios': "the guest now sees QEMU's default SMBIOS values",
   unknown: 'Kemari does not know how this affects the guest',
-} satisfies Partial<Record<RefusedFeature, string>>;
+} satisfies Partial<Record<RefusedFeature | typeof PASSWORD, string>>;
 
 /** The elements that `--drop` removes even in a form that Kemari supports. */
 const SUPPORTED: Readonly<Record<string, string>> = {
@@ -40,9 +47,19 @@ function removal(line: number, subject: string, feature: string): Finding {
   return { line, text: `removed ${subject} (--drop ${feature}): ${effect}` };
 }
 
+function dropPasswords({ root }: XmlDocument): Finding[] {
+  const changes: Finding[] = [];
+  for (const display of findAll(root, 'devices/graphics'))
+    for (const name of ['passwd', 'passwdValidTo'].filter((one) => display.attributes.has(one))) {
+      display.removeAttribute(name);
+      changes.push(removal(display.line, `attribute ${name} of <graphics>`, PASSWORD));
+    }
+  return changes;
+}
+
 /** Removes the settings of the given kinds. @returns one change for each, with its consequence. */
 export function dropFeatures(document: XmlDocument, kinds: readonly string[], allowed: Allowed): Finding[] {
-  const changes: Finding[] = [];
+  const changes = kinds.includes(PASSWORD) ? dropPasswords(document) : [];
   for (const [feature, path] of Object.entries(SUPPORTED).filter(([one]) => kinds.includes(one)))
     for (const element of findAll(document.root, path)) {
       element.remove();

@@ -26,7 +26,7 @@ function permitPath({ state_dir }: ResourcePaths, disk: string): string {
  */
 export async function labelOf(engine: string, source: DiskSource): Promise<string> {
   const name = nameOfSource(source);
-  const identity = source.kind === 'nbd' ? name : await identifyStorage(engine, name);
+  const identity = source.kind === 'local' ? await identifyStorage(engine, name) : name;
   return `${name}\n${identity ?? ''}\n`;
 }
 

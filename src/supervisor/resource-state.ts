@@ -1,6 +1,7 @@
 import { AgentError, messageOf, toAgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { EngineStatus } from '../engine/messages.js';
+import { readSpec } from '../state/launch.js';
 import { BootWatch } from './boot/boot-watch.js';
 import { offeredScore } from './cluster/score-attribute.js';
 import type { Phase } from './health/decide-monitor.js';
@@ -52,9 +53,13 @@ export class ResourceState {
     this.health = new GuestHealth(parts.log);
     this.bootWatch = new BootWatch(parts);
     this.publisher = new Publisher(parts, this.bootWatch);
-    this.#replica = new ReplicaWatch(parts.launch.shared_disks, (trouble) => {
-      this.publisher.noteDisks(trouble);
-    });
+    this.#replica = new ReplicaWatch(
+      parts.launch.shared_disks,
+      (trouble) => {
+        this.publisher.noteDisks(trouble);
+      },
+      async () => (await readSpec(parts.paths)).machine.disks,
+    );
     this.earlyResume = new EarlyResume(parts.stateStore, parts.log);
     this.local = new LocalEngine(parts, this.earlyResume, this.health);
     this.#cleanup = new FailureCleanup(parts.launch, parts.paths, parts.log);

@@ -68,9 +68,9 @@ test.each<[cause: string, remedy: string, produce: () => unknown]>([
   ['.xml does not exist', 'on every node', () => readVm(`/etc/kemari/${RESOURCE}.xml`, {})],
   ['[tpm] is not supported', 'run kemari check-config', domain(withDevices('<tpm/>'))],
   [
-    'attribute passwdValidTo of [graphics] is not supported',
+    'attribute rawio of [disk] is not supported',
     'run kemari check-config',
-    domain(withDevices("<graphics type='vnc' passwdValidTo='2030-01-01T00:00:00'/>")),
+    domain(withDevices("<disk rawio='yes'><source file='/a'/><target dev='vda'/></disk>")),
   ],
   ['[vcpu] has the number "0"', 'from 1 to 64', domain(least.replace('<vcpu>1', '<vcpu>0'))],
   ['not a libvirt domain', 'xmllint --noout', domain(least.replace('</interface>', ''))],

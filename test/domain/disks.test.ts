@@ -95,8 +95,8 @@ test.each([
     "<source> lacks <host>: add <host name='10.0.0.9' port='10809'/>",
   ],
   [
-    "<disk type='network'><source protocol='rbd' name='a'/><target dev='vda'/></disk>",
-    'map it on both nodes (rbd map, iscsiadm)',
+    "<disk type='network'><source protocol='gluster' name='a'/><target dev='vda'/></disk>",
+    'mount or attach it on both nodes',
   ],
   [disk('vda', '<shareable/>'), '<shareable> is not supported'],
   [disk('vda', '<serial>a,b</serial>'), '<serial> has "a,b": write letters, digits'],

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
-import { inspect, noticesOf, withDevices } from './domains.js';
-import { machineOf } from './spec-of.js';
+import { readDomain } from '../../src/domain/read-domain.js';
+import { FILE, inspect, noticesOf, refusalsOf, withDevices } from './domains.js';
+import { machineOf, specOf } from './spec-of.js';
 
 test.each([
   "<graphics type='vnc'><listen type='none'/></graphics>",
@@ -45,8 +46,34 @@ test.each([
   expect(noticesOf(withDevices(graphics))).toContain(notice);
 });
 
-test.each(['vnc', 'spice'])('a %s password is refused and not printed', (type) => {
-  const report = inspect(withDevices(`<graphics type='${type}' autoport='yes' passwd='hunter2'/>`));
-  expect(report.refusals).toMatchObject([{ feature: 'graphics-password' }]);
-  expect(JSON.stringify(report)).not.toContain('hunter2');
+test.each(['vnc', 'spice'])('a %s password reaches only the engine', (type) => {
+  const text = withDevices(
+    `<graphics type='${type}' autoport='yes' passwd='hunter2' passwdValidTo='1970-01-02T00:00:00'/>`,
+  );
+  const { vnc_password, ...rest } = specOf(readDomain(text, FILE));
+  expect(vnc_password).toBe('hunter2');
+  expect(rest.machine.vnc).toMatchObject({ has_password: true, password_expires_s: 86_400 });
+  expect(noticesOf(text)).not.toContain('no-password');
+  expect(JSON.stringify([inspect(text), rest])).not.toContain('hunter2');
+});
+
+test.each([
+  ["<graphics type='vnc' passwd='hunter2-hunter2'/>", 'long-password'],
+  ["<graphics type='vnc' socket='/run/vnc.sock' passwd='hunter2'/>", 'no-listener'],
+  ["<graphics type='vnc'/><graphics type='vnc' passwd='hunter2'/>", 'no-listener'],
+])('the notice for %s omits the password', (graphics, notice) => {
+  expect(noticesOf(withDevices(graphics))).toContain(notice);
+  expect(JSON.stringify(inspect(withDevices(graphics)))).not.toContain('hunter2');
+});
+
+test.each(["passwd=''", "passwdValidTo='2100-01-01T00:00:00'"])('nothing listens with %s', (attribute) => {
+  const text = withDevices(`<graphics type='vnc' ${attribute}/>`);
+  expect(machineOf(text).vnc).toBeNull();
+  expect(noticesOf(text)).toContain('locked-display');
+});
+
+test('a malformed expiry time is refused', () => {
+  expect(refusalsOf(withDevices("<graphics type='vnc' passwd='a' passwdValidTo='soon'/>"))).toEqual([
+    expect.stringContaining('write a UTC time'),
+  ]);
 });

@@ -31,7 +31,6 @@ const DROPPABLE_SAMPLES: Record<string, string> = {
   'other-device': withDevices("<iommu model='intel'/>"),
   'launch-security': inside('domain', "<launchSecurity type='sev'/>"),
   serial: withDevices("<serial type='tcp'><source mode='bind' service='4555'/></serial>"),
-  'graphics-password': withDevices("<graphics type='vnc' passwd='secret'/>"),
   'network-boot': inside('interface', "<boot order='1'/>"),
   filterref: inside('interface', "<filterref filter='my-own'/>"),
   'port-isolation': onMacvtap("<port isolated='yes'/>"),

@@ -20,7 +20,7 @@ test('the digest covers the last byte, and does not depend on the format', async
       [raw, 'raw'],
       [qcow2, 'qcow2'],
     ] as const) {
-      const disk = { name, format, is_nbd: false };
+      const disk = { name, format, is_remote: false };
       expect(await readDiskFacts(disk)).toMatchObject({ bytes: BYTES });
       digests.push(await digestDisk(disk, BYTES, new AbortController().signal));
     }

@@ -49,6 +49,8 @@ export class Lab {
   readonly power: Power;
   /** The client host that connects to the guest. */
   readonly client: Place;
+  /** Runs servers that must survive every node. */
+  readonly hub: Place;
   readonly #hub: Hub;
   readonly #places: ReadonlyMap<string, Place>;
   #down: Promise<void> | undefined;
@@ -57,7 +59,8 @@ export class Lab {
     this.settings = settings;
     this.machines = machineNames(settings);
     this.inventory = new Inventory(settings);
-    this.qnetd = new Qnetd(Place.hub(hub.pid), run);
+    this.hub = Place.hub(hub.pid);
+    this.qnetd = new Qnetd(this.hub, run);
     this.run = run;
     this.power = new Power(join(run, 'power.sock'));
     this.client = Place.namespace(hub.pid, 'client');

@@ -21,27 +21,27 @@ const ACCEPTED = {
   'clock-offset': [],
   'clock-stray-attribute': ['stray-attribute'],
   'cpu-pinning': [],
+  'disk-luks': [],
   'disk-on-drbd': ['drbd'],
+  'disk-rbd': [],
   'handwritten-nic-moves': [],
   'nic-offloads': ['nic-queues'],
   nwfilter: ['ip-learning'],
   'ovs-vlan': [],
-  'rate-limits': ['rate-limit'],
+  'rate-limits': ['io-limit'],
   tpm: [],
+  'usb-readonly-disk': [],
   'virtio-console-only': [],
   'vnc-on-address': ['video', 'no-password', 'loopback-only'],
+  'vnc-password': ['video'],
 };
 
 /** A malformed value has no feature. */
 const REFUSED = {
   'arch-arm': ['architecture'],
   'boot-network-only': ['no-boot-device', 'network-boot'],
-  'disk-luks': ['luks-image'],
-  'disk-rbd': ['storage-protocol'],
   'drop-moves-nic': ['filesystem'],
   'two-networks-one-bridge': ['libvirt-network'],
-  'usb-readonly-disk': ['read-only-bus'],
-  'vnc-password': ['graphics-password'],
   'xen-hvm': [undefined, 'machine-type', 'xen-loader', undefined, 'interface-setup'],
 };
 
@@ -129,6 +129,12 @@ test.each([
 
 test('a display on an address of the host is served on loopback', async () => {
   expect((await imported('vnc-on-address')).vm?.vnc).toEqual({ address: '127.0.0.1' });
+});
+
+test('--drop removes a display password', async () => {
+  const { vm, changes } = await imported('vnc-password', { drop: ['graphics-password'] });
+  expect(vm?.vnc).toEqual({ address: '127.0.0.1' });
+  expect(textOf(changes)).toContain('removed attribute passwd of <graphics> (--drop graphics-password)');
 });
 
 test('a stray attribute leaves the clock at UTC', async () => {

@@ -13,6 +13,7 @@ import { atImport, hostWith, hostWithoutQemu, textOf } from './fixture.js';
 type Edit = readonly [from: string | RegExp, to: string, advice?: string];
 
 const sample = (name: string): string => fixture(`cases/${name}.xml`);
+const legacyAes = sample('disk-luks').replace("'luks'", "'qcow'");
 const write = (from: string | RegExp, to: string): Edit => [from, to, to];
 const remove = (name: string, advice: string): Edit => [
   new RegExp(`<${name}[^>]*/>|<${name}[^]*</${name}>`),
@@ -36,19 +37,24 @@ const EDITS: Partial<Record<RefusedFeature, readonly [string, ...Edit[]]>> = {
     write('<source/>', "<source bridge='br0'/>"),
   ],
   'nic-model': [least.replace("'virtio'", "'vmxnet3'"), write("type='vmxnet3'", "type='virtio'")],
-  'storage-protocol': [sample('disk-rbd'), ...toBlock('/dev/rbd0'), remove('auth', 'without <auth>')],
+  'storage-protocol': [
+    sample('disk-rbd')
+      .replace("'rbd'", "'gluster'")
+      .replace(/<auth.*/, ''),
+    ...toBlock('/dev/vg0/vm2'),
+  ],
   'storage-access': [
     inSource('<slices/>'),
     ["'file'><source file='/srv/vda.img'", "'block'><source dev='/dev/loop0'", 'use that block device'],
     remove('slices', 'remove this element'),
   ],
   'luks-volume': [
-    sample('disk-luks').replace("type='qcow2'", "type='raw'"),
+    sample('disk-luks').replace("type='qcow2'", "type='raw'").replace("'luks'", "'luks2'"),
     ...toBlock('/dev/mapper/vm2'),
     remove('encryption', 'remove this element'),
   ],
   'luks-image': [
-    sample('disk-luks'),
+    legacyAes,
     ['vm2.qcow2', 'new.qcow2', 'write the new path'],
     remove('encryption', 'remove this element'),
   ],
@@ -63,7 +69,7 @@ const EDITS: Partial<Record<RefusedFeature, readonly [string, ...Edit[]]>> = {
     write("bus='usb'", "bus='sata'"),
     [/<address type=.usb[^>]*>/, '', 'remove any <address>'],
   ],
-  'read-only-bus': [sample('usb-readonly-disk'), write("bus='usb'", "bus='virtio'")],
+  'read-only-bus': [sample('usb-readonly-disk').replace("'usb'", "'sd'"), write("bus='sd'", "bus='virtio'")],
   'scsi-model': [
     withDevices(disk('sda')),
     write(/(?=<\/devices>)/, "<controller type='scsi' model='virtio-scsi'/>"),
@@ -160,11 +166,10 @@ test('the printed command decrypts a qcow2 image', async () => {
   const cwd = await mkdtemp(join(tmpdir(), 'kemari-luks-'));
   onTestFinished(() => rm(cwd, { recursive: true }));
   await writeFile(join(cwd, 'KEY'), 'passphrase');
-  // The AES format takes the same options as LUKS, and spends no time on key derivation.
   const create =
     'create --object secret,id=key,file=KEY -f qcow2 -o encrypt.format=aes,encrypt.key-secret=key OLD 1M';
   await execa('qemu-img', create.split(' '), { cwd });
-  const command = /run qemu-img (.*? NEW),/.exec(refusalsOf(sample('disk-luks')).join())?.[1] ?? '';
+  const command = /run qemu-img (.*? NEW),/.exec(refusalsOf(legacyAes).join())?.[1] ?? '';
   await execa('qemu-img', command.split(' '), { cwd });
   expect((await execa('qemu-img', ['info', 'NEW'], { cwd })).stdout).not.toContain('encrypted');
 });

@@ -98,7 +98,7 @@ export const LONG_SUITES: readonly Suite[] = [
   {
     name: 'devices',
     description: 'Failover with each disk bus, NIC model, firmware and other device',
-    packages: ['ovmf', 'qemu-utils', ...TPM],
+    packages: [...CLUSTER, 'ovmf', 'qemu-utils', ...TPM],
     images: ['guest-pc', 'guest-tpm'],
     qemu: [
       ...modules('devices', 'interfaces', 'buses', 'nvram', 'guest_agent', 'watchdog', 'media', 'resize'),
@@ -217,8 +217,8 @@ export const LONG_SUITES: readonly Suite[] = [
   },
   {
     name: 'storage',
-    description: 'Replicated disks, image formats, drive changes and storage failures in a cluster',
-    packages: [...CLUSTER, 'nbdkit', 'xorriso'],
+    description: 'Replicated disks, image formats, secrets, drive changes and storage failures in a cluster',
+    packages: [...CLUSTER, 'nbdkit', 'xorriso', 'tgt', 'qemu-block-extra'],
     images: ['guest-pc'],
     vitest: [scenarios('storage')],
   },

@@ -50,7 +50,7 @@ export function readDevices(
   os: ElementReader | undefined,
 ): Hardware {
   const interfaces = readInterfaces(devices, platform);
-  const { drives, disks, cdroms } = readStorage(devices, platform, readBootDevices(os));
+  const { drives, disks, cdroms, usb: usbDisks } = readStorage(devices, platform, readBootDevices(os));
   checkBootOrder(os, devices, drives);
   const channels = readChannels(devices);
   const guestConsole = readConsole(devices, platform);
@@ -68,7 +68,7 @@ export function readDevices(
     ...driveAddresses.map(({ element, type, controller }) => ({ element, type, index: controller })),
     ...channels.controllers,
   ]);
-  const usb = readUsb(listed, inputs.usb, platform);
+  const usb = readUsb(listed, [...usbDisks, ...inputs.usb], platform);
   const controllers = listed
     .filter(({ type }) => type !== 'pci')
     .flatMap(

@@ -6,7 +6,13 @@ import type { Unplaced } from '../pci/layout.js';
 import type { Platform } from '../platform.js';
 import { matching, properties, refuseDuplicates, requiredNumber } from '../values.js';
 import type { Cdrom, Disk } from '../vm.js';
-import { isEmptyDrive, readErrorPolicy, readFormat, readSource } from './disk-backend.js';
+import {
+  isEmptyDrive,
+  readDiskStorage,
+  readErrorPolicy,
+  readFormat,
+  readMediumSource,
+} from './disk-backend.js';
 import {
   driveAddressProperties,
   driveNumber,
@@ -15,6 +21,9 @@ import {
   type DriveAddress,
 } from './drive-address.js';
 import { readDriveIdentity } from './drive-identity.js';
+import { readIoLimits } from './io-limits.js';
+import type { UsbDevice } from './usb.js';
+import { usbDriveProperties, usbTransportOf } from './usb-disk.js';
 
 const BOOT_ORDER_MAX = 999;
 
@@ -23,7 +32,7 @@ export interface Drive {
   readonly element: ElementReader;
   readonly kind: BootDevice;
   readonly name: string;
-  /** A virtio disk has none. */
+  /** A virtio or USB disk has none. */
   readonly address: DriveAddress | undefined;
   readonly boot_order: number | undefined;
 }
@@ -32,6 +41,8 @@ export interface Storage {
   readonly drives: readonly Drive[];
   readonly disks: readonly Unplaced<Disk>[];
   readonly cdroms: readonly Cdrom[];
+  /** The USB devices that the disks on that bus are attached to. */
+  readonly usb: readonly UsbDevice[];
 }
 
 /** Without a bus attribute, the prefix of the target name decides. */
@@ -52,9 +63,9 @@ function readTarget(disk: ElementReader, { isQ35 }: Platform): Pick<Drive, 'name
       )) ??
     '';
   const bus = busOf(target);
-  if (bus === 'virtio') return { name, address: undefined };
+  const isReadOnlyDisk = disk.attribute('device') !== 'cdrom' && disk.child('readonly') !== undefined;
+  if (bus === 'virtio' || (bus === 'usb' && isReadOnlyDisk)) return { name, address: undefined };
   if (bus !== 'scsi' && bus !== 'sata' && bus !== 'ide') {
-    const isReadOnlyDisk = disk.attribute('device') !== 'cdrom' && disk.child('readonly') !== undefined;
     target?.refuse(isReadOnlyDisk ? 'read-only-bus' : 'disk-bus', ['dev', 'bus']);
     disk.child('address')?.skipRest();
     return { name, address: undefined };
@@ -90,8 +101,8 @@ function readDrive(element: ElementReader, platform: Platform, hasVirtioScsi: bo
 
 /** libvirt keeps the buses in order of appearance, and sorts the drives of each bus by name. */
 function sorted(drives: readonly Drive[]): Drive[] {
-  const rank = ({ address }: Drive): number =>
-    drives.findIndex((other) => other.address?.type === address?.type);
+  const bus = ({ element }: Drive): string => busOf(element.child('target'));
+  const rank = (drive: Drive): number => drives.findIndex((other) => bus(other) === bus(drive));
   return drives.toSorted(
     (one, other) => rank(one) - rank(other) || driveNumber(one.name) - driveNumber(other.name),
   );
@@ -109,12 +120,17 @@ function withBootOrder(drives: readonly Drive[], bootDevices: readonly BootDevic
   );
 }
 
-function readDisk({ element, name, address, boot_order }: Drive, { isQ35 }: Platform): Unplaced<Disk> {
+function readDisk({ element, name, address, boot_order }: Drive, { isQ35, uuid }: Platform): Unplaced<Disk> {
+  const isUsb = busOf(element.child('target')) === 'usb';
   const identity = readDriveIdentity(element, address);
   const readOnly = element.child('readonly');
   if (address && address.type !== 'scsi')
     readOnly?.invalid("is not possible for an IDE or SATA disk: remove it, or write bus='virtio'");
-  const all = { ...(address && driveAddressProperties(address, isQ35)), ...identity.properties };
+  const all = {
+    ...(address && driveAddressProperties(address, isQ35)),
+    ...(isUsb && usbDriveProperties(element, name)),
+    ...identity.properties,
+  };
   return {
     pci:
       busOf(element.child('target')) === 'virtio'
@@ -122,13 +138,14 @@ function readDisk({ element, name, address, boot_order }: Drive, { isQ35 }: Plat
         : undefined,
     value: {
       name,
-      source: readSource(element) ?? { kind: 'local', path: '' },
-      format: readFormat(element),
+      ...readDiskStorage(element, uuid),
+      ...readIoLimits(element),
       read_only: readOnly !== undefined,
       ...readErrorPolicy(element),
       serial: identity.serial,
       boot_order,
       ...(address && { bus: address.type }),
+      ...(isUsb && { bus: 'usb' as const }),
       ...(Object.keys(all).length > 0 && { properties: all }),
     },
   };
@@ -146,7 +163,7 @@ function readMedium(drive: ElementReader): string | undefined {
     source?.skipRest();
     return undefined;
   }
-  const source = readSource(drive);
+  const source = readMediumSource(drive);
   return source && nameOfSource(source);
 }
 
@@ -197,5 +214,8 @@ export function readStorage(
     disks,
     ({ value: { source } }) => nameOfSource(source) && `source ${nameOfSource(source)}`,
   );
-  return { drives, disks, cdroms };
+  const usb = disks
+    .filter(({ value }) => value.bus === 'usb' && value.read_only)
+    .map(({ element, value }) => usbTransportOf(element, value));
+  return { drives, disks, cdroms, usb };
 }

@@ -1,10 +1,12 @@
-// Kemari's VNC server has no authentication. It listens only on loopback, and only if the XML asks for an
-// unencrypted TCP listener.
+// Kemari's VNC server has no encryption. It listens only on loopback, and only if the XML asks for an unencrypted TCP
+// listener.
 import { excerpt, type ElementReader } from '../element-reader.js';
 import { numberAttribute, YES_NO } from '../values.js';
-import type { Vm } from '../vm.js';
+import type { Vm, Vnc } from '../vm.js';
 
 const PORT_RANGE = [5900, 65_535] as const;
+/** VNC authentication uses no more of a password (RFC 6143, section 7.2.2). */
+const PASSWORD_BYTES = 8;
 const LOOPBACK = new Map([
   ['127.0.0.1', '127.0.0.1'],
   ['localhost', '127.0.0.1'],
@@ -30,6 +32,32 @@ function readListenAddress(graphics: ElementReader): string | undefined {
   return listens[0]?.attribute('address') ?? own ?? '127.0.0.1';
 }
 
+/** libvirt writes the time in UTC, without a zone. */
+function readExpiry(graphics: ElementReader): Pick<Vnc, 'password_expires_s'> {
+  const text = graphics.attribute('passwdValidTo');
+  if (text === undefined) return {};
+  const time_ms = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d$/.test(text) ? Date.parse(`${text}Z`) : Number.NaN;
+  if (!Number.isNaN(time_ms)) return { password_expires_s: Math.max(1, time_ms / 1000) };
+  graphics.invalid(`has passwdValidTo='${excerpt(text)}': write a UTC time such as 2030-01-31T12:00:00`);
+  return {};
+}
+
+function readPassword(graphics: ElementReader): Partial<Vnc> {
+  const password = graphics.attribute('passwd');
+  if (password === undefined) {
+    graphics.adapt('no-password');
+    return {};
+  }
+  if (Buffer.byteLength(password) > PASSWORD_BYTES) graphics.adapt('long-password');
+  return { has_password: true, password: () => password, ...readExpiry(graphics) };
+}
+
+/** An empty password disables access. An expiry time without a password shows that the dump has omitted the password. */
+function isLocked(graphics: ElementReader): boolean {
+  const password = graphics.attribute('passwd');
+  return password === '' || (password === undefined && graphics.attribute('passwdValidTo') !== undefined);
+}
+
 function readListener(graphics: ElementReader): Vm['vnc'] {
   const type = graphics.required('type', 'vnc');
   if (type !== 'vnc' && type !== 'spice') {
@@ -46,14 +74,19 @@ function readListener(graphics: ElementReader): Vm['vnc'] {
     graphics.adapt('no-listener', ['type', 'listen']);
     return undefined;
   }
+  if (isLocked(graphics)) {
+    graphics.omit('locked-display', ['type']);
+    return undefined;
+  }
   if (type === 'spice') graphics.adapt('spice', ['type']);
-  graphics.adapt('no-password');
+  const password = readPassword(graphics);
   const address = LOOPBACK.get(requested) ?? (requested.includes(':') ? '::1' : '127.0.0.1');
   if (!LOOPBACK.has(requested))
     graphics.adapt('loopback-only', [], `${address} instead of ${excerpt(requested)}`);
   return {
     address,
     port: isAutomatic || given === '0' ? undefined : numberAttribute(graphics, 'port', PORT_RANGE),
+    ...password,
   };
 }
 

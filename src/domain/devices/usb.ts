@@ -4,7 +4,7 @@ import { addressOfType } from '../pci/device.js';
 import type { Unplaced } from '../pci/layout.js';
 import type { Platform } from '../platform.js';
 import { matching, numberAttribute, properties, refuseDuplicates } from '../values.js';
-import type { Device } from '../vm.js';
+import type { Device, Properties } from '../vm.js';
 import { isCompanion, type Controller } from './controller-list.js';
 import { controllerDevice, omitUnless } from './controllers.js';
 import { CONTROLLER_INDEX_MAX } from './drive-address.js';
@@ -35,6 +35,7 @@ const HUB_PORTS = 8;
 export interface UsbDevice {
   readonly element: ElementReader;
   readonly driver: string;
+  readonly properties?: Properties;
 }
 
 interface UsbPort {
@@ -146,16 +147,21 @@ export function readUsb(
   const rootPorts = hosts.flatMap(({ controller, ports }) =>
     isCompanion(controller.declaration) ? [] : portsOf(controller.index, ports),
   );
-  const connected = connect(devices, rootPorts);
+  // libvirt assigns ports to the hubs first.
+  const rank = ({ driver }: UsbDevice): number => (driver === 'usb-hub' ? 0 : 1);
+  const connected = connect(
+    devices.toSorted((one, other) => rank(one) - rank(other)),
+    rootPorts,
+  );
   const isUsed = ({ index }: Controller): boolean =>
     connected.some(({ bus }) => bus === index) || platform.busesInArguments.has(`${controllerId(index)}.0`);
   return {
     controllers: new Map(
       hosts.map((host) => [host.controller, translateController(host, isUsed(host.controller), platform)]),
     ),
-    devices: connected.map(({ driver, bus, port }) => ({
+    devices: connected.map(({ driver, bus, port, properties: own }) => ({
       driver,
-      properties: { bus: `${controllerId(bus)}.0`, port },
+      properties: { ...own, bus: `${controllerId(bus)}.0`, port },
     })),
   };
 }

@@ -17,7 +17,18 @@ export const ADAPTED = {
   },
   'rate-limit': {
     paths: 'devices/disk/{iotune,throttlefilters}',
-    effect: 'ignored: the guest runs without this rate limit',
+    effect: 'ignored: Kemari applies only the <iotune> of a hard disk',
+  },
+  'io-limit': {
+    xml: '`<iotune>` of a disk',
+    effect:
+      'applied, but each checkpoint completes the requests that wait, so a protected guest with a deep queue can exceed the limit',
+  },
+  'invalid-io-limit': {
+    xml: 'An invalid value in `<iotune>`',
+    paths: 'devices/disk/iotune/*',
+    effect:
+      'ignored: write a known limit with a whole number, and give each _max rate an average that is not higher',
   },
   'tpm-setup': {
     paths: 'devices/tpm/backend/{active_pcr_banks,profile}',
@@ -32,7 +43,7 @@ export const ADAPTED = {
     effect: 'the guest receives I/O errors, because hiding them would corrupt its data',
   },
   'backing-store': {
-    xml: '`<backingStore>` with a source',
+    xml: '`<backingStore>` with a source, unless a base is encrypted or on RBD or iSCSI',
     effect:
       "ignored: the engine opens the base images that the image's header names; kemari check-config refuses a difference",
   },
@@ -190,9 +201,18 @@ export const ADAPTED = {
   },
   spice: { xml: "`<graphics type='spice'>`", effect: 'served as VNC on loopback' },
   'no-password': {
-    xml: 'Every `<graphics>` that listens',
+    xml: '`<graphics>` that listens and has no `passwd`',
     effect:
       "any local user can connect without a password; virsh dumpxml shows a password only with --security-info; <listen type='none'/> closes the port",
+  },
+  'long-password': {
+    xml: 'A `passwd` of more than 8 bytes',
+    effect: 'VNC checks only the first 8 bytes of the password',
+  },
+  'locked-display': {
+    xml: 'An empty `passwd`; `passwdValidTo` without `passwd`',
+    effect:
+      'nothing listens, because the password is empty or missing; set passwd, or dump the XML with virsh dumpxml --security-info',
   },
   'loopback-only': {
     xml: '`<graphics>` that listens on all addresses, or on an address or network of the host',

@@ -69,12 +69,6 @@ export const REFUSED = {
     remedy: "write <serial type='pty'/> to log the output, or remove it",
     isDroppable: true,
   },
-  'graphics-password': {
-    paths: 'devices/graphics/{@passwd,@passwdValidTo}',
-    consequence: "Kemari's VNC server has no password, so every local user could open the display",
-    remedy: 'remove <graphics>, or accept that and remove the attribute',
-    isDroppable: true,
-  },
   'network-boot': {
     xml: "`<boot dev='network'>`, or `<boot>` in an interface, unless a drive comes first",
     consequence: 'network boot needs an option ROM, which is not replicated',
@@ -133,25 +127,26 @@ export const REFUSED = {
     remedy: "write type='virtio' or type='e1000', and adjust the guest's network configuration",
   },
   'storage-protocol': {
-    xml: 'Other disk types and protocols, such as `rbd` and `iscsi`',
-    consequence: 'the engine opens only files, block devices and NBD exports',
+    xml: 'Other disk types and protocols, such as `gluster` and `nfs`',
+    consequence: 'the engine opens only files, block devices, NBD exports, RBD images and iSCSI units',
     remedy:
-      "map it on both nodes (rbd map, iscsiadm), and write <disk type='block'> with <source dev='PATH'/> and without <auth>",
+      "mount or attach it on both nodes, and write <disk type='file'> with <source file='PATH'/>, or <disk type='block'> with <source dev='PATH'/>",
   },
   'storage-access': {
+    xml: '`<auth>` of a source other than RBD or iSCSI',
     paths: 'devices/disk/auth devices/disk/source/{auth,slices}',
     consequence: 'the engine cannot open the storage this way',
     remedy:
-      'open it on both nodes (rbd map, iscsiadm, losetup), use that block device as the source, and remove this element',
+      'open it on both nodes (losetup, nbd-client), use that block device as the source, and remove this element',
   },
   'luks-volume': {
-    xml: '`<encryption>` of a raw disk',
+    xml: "`<encryption>` of a raw CD-ROM image, with `engine='librbd'`, or with another format than `luks`",
     consequence: 'the engine cannot decrypt the disk',
     remedy:
       "run cryptsetup open on both nodes, write <disk type='block'> with <source dev='/dev/mapper/NAME'/>, and remove this element",
   },
   'luks-image': {
-    xml: '`<encryption>` of a qcow2 image',
+    xml: 'The same for a qcow2 image',
     consequence: 'the engine cannot decrypt the image',
     remedy:
       'put the passphrase in the file KEY, run qemu-img convert --object secret,id=key,file=KEY --image-opts driver=qcow2,file.filename=OLD,encrypt.key-secret=key -O qcow2 NEW, then write the new path and remove this element; the copy is not encrypted, so keep it on encrypted storage',
@@ -167,12 +162,12 @@ export const REFUSED = {
     remedy: "run qemu-img convert -O raw OLD NEW, then write the new path and 'raw'",
   },
   'disk-bus': {
-    xml: 'Other disk buses, such as `usb` and `nvme`',
+    xml: 'A writable disk on `usb`; other disk buses, such as `nvme`',
     consequence: 'Kemari cannot replicate a drive on this bus',
     remedy: "write bus='sata', and remove any <address>",
   },
   'read-only-bus': {
-    xml: 'A read-only disk on such a bus',
+    xml: 'A read-only disk on such a bus, except `usb`',
     consequence: 'Kemari cannot replicate a drive on this bus',
     remedy: "write bus='virtio', and remove any <address>",
   },

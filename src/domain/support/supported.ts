@@ -86,7 +86,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
   {
     xml: '`<disk>`',
     details:
-      'Up to 16 raw or qcow2 disks on virtio, virtio-scsi, SATA or IDE. The source is a file, a block device or an NBD export. `<readonly>`, `<serial>`, `<wwn>`, `<vendor>`, `<product>` and `<blockio>`. `error_policy` and `rerror_policy`; see [Storage failures](storage.md#storage-failures).',
+      'Up to 16 raw or qcow2 disks on virtio, virtio-scsi, SATA or IDE, or read-only on USB. The source is a file, a block device, an NBD export, or an [RBD image or iSCSI unit](storage.md#iscsi-and-ceph-rbd) with `<auth>`. [LUKS](storage.md#encrypted-disks) `<encryption>`. `<readonly>`, `<serial>`, `<wwn>`, `<vendor>`, `<product>` and `<blockio>`. `error_policy` and `rerror_policy`; see [Storage failures](storage.md#storage-failures).',
   },
   {
     xml: "`<disk device='cdrom'>`",
@@ -116,8 +116,9 @@ export const SUPPORTED: readonly SupportedRow[] = [
   { xml: '`<video>`', details: '`vga` with 8, 16, 32 or 64 MiB, or `none`.' },
   {
     xml: "`<graphics type='vnc'>`",
+    paths: 'devices/graphics/{@passwd,@passwdValidTo}',
     details:
-      'Listens on the primary, on 127.0.0.1 or ::1, without a password. `autoport` takes the first free port from 5900, which the engine logs.',
+      'Listens on the primary, on 127.0.0.1 or ::1. See [Display](#display). `autoport` takes the first free port from 5900, which the engine logs.',
   },
   {
     xml: '`<rng>`',

@@ -9,7 +9,7 @@ export type Classification =
   | { readonly class: 'adapted'; readonly feature: AdaptedFeature }
   | { readonly class: 'refused'; readonly feature: RefusedFeature };
 
-/** The values of `kemari import --drop`. */
+/** The refusals that `kemari import --drop` resolves. */
 export const DROPPABLE: readonly string[] = Object.entries<RefusedRow>(REFUSED).flatMap(
   ([feature, { isDroppable }]) => (isDroppable ? [feature] : []),
 );

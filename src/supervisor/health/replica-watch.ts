@@ -1,11 +1,14 @@
 import { monotonic } from '../../common/clock.js';
 import { limits } from '../../common/limits.js';
+import { containerOf } from '../../config/disk-location.js';
+import { lostSecret } from '../../config/secrets.js';
+import type { DiskStorage } from '../../domain/disk-source.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { isReachable } from '../../host/reachable.js';
 import type { EngineSession } from '../process/engine-session.js';
 
 /**
- * Periodically checks a secondary's QEMU and shared disks. Both are idle, so a fault would otherwise go unnoticed
+ * Periodically checks a secondary's QEMU, shared disks and secret files. All are idle, so a fault would otherwise go unnoticed
  * until the promotion.
  *
  * If QEMU is unresponsive, the engine exits and Pacemaker restarts it. An unreachable disk only lowers the score,
@@ -14,11 +17,21 @@ import type { EngineSession } from '../process/engine-session.js';
 export class ReplicaWatch {
   readonly #disks: readonly string[];
   readonly #report: (trouble: string | null) => void;
+  readonly #readStorage: () => Promise<readonly DiskStorage[]>;
   #checkedAt = monotonic();
   #isChecking = false;
 
-  /** @param report receives the disk error, or null if there is none */
-  constructor(disks: readonly string[], report: (trouble: string | null) => void) {
+  /**
+   * @param disks the names of the shared disks
+   * @param report receives the disk error, or null if there is none
+   * @param readStorage returns how to open each of the guest's disks
+   */
+  constructor(
+    disks: readonly string[],
+    report: (trouble: string | null) => void,
+    readStorage: () => Promise<readonly DiskStorage[]> = () => Promise.resolve([]),
+  ) {
+    this.#readStorage = readStorage;
     this.#disks = disks;
     this.#report = report;
   }
@@ -41,7 +54,14 @@ export class ReplicaWatch {
   async #checkDisks(): Promise<void> {
     this.#isChecking = true;
     try {
-      const found = await Promise.all(this.#disks.map(isReachable));
+      const storage = await this.#readStorage().catch(() => []);
+      const secret = await lostSecret(storage);
+      if (secret !== undefined) {
+        this.#report(`the secret ${secret} cannot be read on this host`);
+        return;
+      }
+      const locations = new Map(storage.map(containerOf).map((one) => [one.name, one]));
+      const found = await Promise.all(this.#disks.map((name) => isReachable(name, locations.get(name))));
       const lost = this.#disks.find((_, at) => found[at] === false);
       this.#report(lost === undefined ? null : `guest disk ${lost} cannot be reached on this host`);
     } finally {
