@@ -7,6 +7,7 @@
 mod replicas;
 mod resize;
 mod saved_changes;
+mod waiting;
 mod writeback_thread;
 
 use std::io;
@@ -230,6 +231,19 @@ impl Storage for Disks {
             self.close();
         }
         taken
+    }
+
+    fn take_over_reporting(
+        &self,
+        last: &Writes,
+        others: OtherHolders,
+        on_wait: &mut dyn FnMut(),
+    ) -> Result<(), TakeOverError> {
+        if self.shared.stores.iter().any(Store::needs_key) {
+            waiting::run(&|| self.take_over(last, others), on_wait)
+        } else {
+            self.take_over(last, others)
+        }
     }
 
     fn close(&self) {

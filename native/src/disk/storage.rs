@@ -50,6 +50,19 @@ pub trait Storage: DiskReplicas {
     /// A [`TakeOverError`], including a lock conflict with [`OtherHolders::Live`]. No backend is left open.
     fn take_over(&self, last: &Writes, others: OtherHolders) -> Result<(), TakeOverError>;
 
+    /// Like [`Storage::take_over`], but calls `on_wait` periodically while the keys of encrypted images are derived.
+    ///
+    /// # Errors
+    /// See [`Storage::take_over`].
+    fn take_over_reporting(
+        &self,
+        last: &Writes,
+        others: OtherHolders,
+        _on_wait: &mut dyn FnMut(),
+    ) -> Result<(), TakeOverError> {
+        self.take_over(last, others)
+    }
+
     /// Closes the backends so that another host may write to them. Waits for in-flight I/O.
     fn close(&self);
 

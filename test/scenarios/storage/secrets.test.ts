@@ -223,11 +223,23 @@ test('a restore encrypts the disks again', async () => {
   await pcsResource(guest, 'enable');
   await guest.state(primary, ['protected'], WAIT.timeout_ms);
   const verifier = await WriteVerifier.open(guest.lab, 'file', { pause_s: 0.02 });
-  // These images have QEMU's default key derivation, which delays each open by seconds.
-  const other = guest.other(primary);
-  await guest.lab.node(primary).run(moveCommand(RESOURCE, other), WAIT);
-  await guest.promotedOn(other);
-  await verifier.waitForEntries(20);
+  // The restored images have QEMU's default key derivation. Both together outlast the timeout of the sync link.
+  const lostLinks = async () =>
+    (
+      await Promise.all(
+        guest.lab.nodes.map((node) =>
+          shell(node, `grep 'was lost' /var/log/kemari/${RESOURCE}.engine.log || :`),
+        ),
+      )
+    ).join('\n');
+  const before = await lostLinks();
+  for (const target of [guest.other(primary), primary]) {
+    await guest.lab.node(target).run(moveCommand(RESOURCE, target), WAIT);
+    await guest.promotedOn(target);
+    await guest.protected();
+    await verifier.waitForEntries(20);
+  }
+  expect(await lostLinks()).toBe(before);
   await verifier.close();
   expect(await read(0)).toBe('plain-saved');
 });

@@ -316,6 +316,11 @@ impl Store {
         &self.place
     }
 
+    /// Whether opening the backend needs a key derivation, which takes seconds.
+    pub fn needs_key(&self) -> bool {
+        matches!(&self.place, Location::Image(image) if super::luks::needs_key(image))
+    }
+
     /// The name used in messages.
     pub fn name(&self) -> String {
         self.place.name()

@@ -71,11 +71,16 @@ impl<P: Ports> Secondary<P> {
             return None;
         }
         self.cut_link(engine);
-        let refusal = if is_injected(Fault::ForgetWrites) {
-            self.open_disks(engine, &Writes::default(), OtherHolders::Gone)
-        } else {
-            self.open_disks(engine, &self.replica.writes, OtherHolders::Gone)
-        };
+        let forgotten = is_injected(Fault::ForgetWrites).then(Writes::default);
+        let last = forgotten.as_ref().unwrap_or(&self.replica.writes);
+        // In a switchover, the former primary would time out during a key derivation.
+        let mut connection = self.link.take();
+        let refusal = self.open_disks(engine, last, OtherHolders::Gone, &mut || {
+            if let Some(connection) = &mut connection {
+                connection.link.send_heartbeat(engine.now());
+            }
+        });
+        self.link = connection;
         if refusal.is_none() {
             self.replica.writes = Arc::default();
             let has_copies = self.guest.disks().copies() > 0;
@@ -104,7 +109,7 @@ impl<P: Ports> Secondary<P> {
 
     /// Checks that the disks can be opened before a cold start changes anything.
     pub(super) fn refuse_disks(&self, engine: &Engine<P>) -> Option<(ErrorCode, String)> {
-        let refusal = self.open_disks(engine, &Writes::default(), OtherHolders::Live);
+        let refusal = self.open_disks(engine, &Writes::default(), OtherHolders::Live, &mut || ());
         if refusal.is_none() {
             self.guest.disks().close();
         }
@@ -116,9 +121,13 @@ impl<P: Ports> Secondary<P> {
         engine: &Engine<P>,
         last: &Writes,
         others: OtherHolders,
+        on_wait: &mut dyn FnMut(),
     ) -> Option<(ErrorCode, String)> {
         engine.shared_status.beat_ahead(DISK_IO_TIMEOUT);
-        let taken_over = self.guest.disks().take_over(last, others);
+        let taken_over = self
+            .guest
+            .disks()
+            .take_over_reporting(last, others, on_wait);
         engine.shared_status.beat();
         let error = taken_over.err()?;
         let message = format!(
