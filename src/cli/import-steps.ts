@@ -53,6 +53,14 @@ function adviceFor(disk: Disk, storage: Storage): string {
   }
 }
 
+function lockAdviceFor({ source, read_only }: Disk): string[] {
+  if (source.kind !== 'rbd' || read_only) return [];
+  const image = [source.pool, source.namespace, source.image].filter((part) => part !== undefined).join('/');
+  return [
+    `Ceph's exclusive lock delays a failover by 30 s. If rbd info lists it, run: rbd feature disable ${shellWord(image)} fast-diff object-map exclusive-lock`,
+  ];
+}
+
 export async function nextSteps({
   vm,
   resource,
@@ -80,6 +88,7 @@ export async function nextSteps({
   ]);
   return [
     ...disks.map(({ disk, storage }) => adviceFor(disk, storage)),
+    ...vm.disks.flatMap(lockAdviceFor),
     ...[...files].filter((file) => file !== undefined).map((file) => `Both nodes need an identical ${file}.`),
     ...(vm.tpm
       ? [

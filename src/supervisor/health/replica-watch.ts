@@ -1,6 +1,6 @@
 import { monotonic } from '../../common/clock.js';
 import { limits } from '../../common/limits.js';
-import { containerOf } from '../../config/disk-location.js';
+import { loginsOf } from '../../config/disk-location.js';
 import { lostSecret } from '../../config/secrets.js';
 import type { DiskStorage } from '../../domain/disk-source.js';
 import type { EngineStatus } from '../../engine/messages.js';
@@ -60,9 +60,10 @@ export class ReplicaWatch {
         this.#report(`the secret ${secret} cannot be read on this host`);
         return;
       }
-      const locations = new Map(storage.map(containerOf).map((one) => [one.name, one]));
-      const found = await Promise.all(this.#disks.map((name) => isReachable(name, locations.get(name))));
-      const lost = this.#disks.find((_, at) => found[at] === false);
+      const logins = new Map(loginsOf(storage).map((one) => [one.name, one]));
+      const names = [...new Set([...this.#disks, ...logins.keys()])];
+      const found = await Promise.all(names.map((name) => isReachable(name, logins.get(name))));
+      const lost = names.find((_, at) => found[at] === false);
       this.#report(lost === undefined ? null : `guest disk ${lost} cannot be reached on this host`);
     } finally {
       this.#isChecking = false;

@@ -51,6 +51,29 @@ test('a secondary detects the loss and the recovery of a shared disk', async () 
   expect(await check('solo')).toBeNull();
 });
 
+test('a secondary checks the login of a base image', async () => {
+  vi.useFakeTimers({ toFake: ['hrtime'] });
+  const portal = { host: '127.0.0.1', port: 1 };
+  const base = {
+    kind: 'iscsi',
+    portal,
+    target: 'iqn.2026-01.a:b',
+    lun: 1,
+    initiator: 'iqn.2026-01.a:c',
+  } as const;
+  const source = { kind: 'local', path: '/srv/vda.qcow2' } as const;
+  const trouble = new Promise((report) => {
+    const watch = new ReplicaWatch([], report, () =>
+      Promise.resolve([{ source, format: 'qcow2', backing: [{ source: base, format: 'raw' }] }]),
+    );
+    vi.advanceTimersByTime(limits.replica_check_ms);
+    watch.check({ checkGuest: () => Promise.resolve() }, { state: 'in-sync' });
+  });
+  expect(await trouble).toBe(
+    'guest disk iscsi://127.0.0.1:1/iqn.2026-01.a:b/1 cannot be reached on this host',
+  );
+});
+
 test('an NBD export without a server is unreachable', async () => {
   expect(await isReachable('nbd://127.0.0.1:1/')).toBe(false);
 });
