@@ -30,15 +30,11 @@ async function deviceProblem(
     : [];
 }
 
-function usesNftables({ port = {} }: NetworkInterface): boolean {
-  const policesInbound = port.inbound && (port.macvtap ?? port.openvswitch);
-  return (port.filter ?? port.outbound ?? policesInbound) !== undefined;
-}
-
 /** One message for each device or tool that this host lacks. Plain ports need no probe. */
 export async function missingForPorts({ interfaces }: Vm, host: HostProbes): Promise<string[]> {
   const probes = interfaces.map((nic) => deviceProblem(nic, host));
-  if (interfaces.some(usesNftables)) probes.push(host.nftables().then(() => []));
+  // A rate limit may need nftables too, but the guest runs without the limit.
+  if (interfaces.some(({ port }) => port?.filter)) probes.push(host.nftables().then(() => []));
   const results = await Promise.all(probes.map(attempt));
   return [...new Set(results.flatMap((result) => (result instanceof AgentError ? result.message : result)))];
 }

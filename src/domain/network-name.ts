@@ -8,7 +8,9 @@ export function networkNames(nic: Element, index: number): [string, ...string[]]
   const [first, ...more] = ['network', 'bridge', 'dev'].flatMap(
     (name) => attributeAt(nic, 'source', name) || [],
   );
-  return first === undefined ? [position] : [first, ...more, position];
+  if (first === undefined) return [position];
+  const group = attributeAt(nic, 'source', 'portgroup');
+  return group ? [`${first}/${group}`, first, ...more, position] : [first, ...more, position];
 }
 
 /** The value of `--bridge` to advise for each interface. A plain NAME would join several networks. */

@@ -26,23 +26,32 @@ function optionFor(nic: Element, index: number, options: readonly BridgeOption[]
   );
 }
 
-/** A guest such as a firewall relies on the separation of its networks. */
-function warnOfJoins(nics: readonly Element[], options: readonly BridgeOption[], result: Resolution): void {
-  const ports = nics.map((nic, index) => ({
-    nic,
-    network: networkNames(nic, index)[0],
-    bridge: optionFor(nic, index, options)?.bridge ?? attributeAt(nic, 'source', 'bridge'),
-  }));
-  for (const bridge of new Set(options.map((option) => option.bridge))) {
-    const joined = ports.filter((port) => port.bridge === bridge);
-    const networks = [...new Set(joined.map(({ network }) => quote(network)))];
-    if (!joined[0] || networks.length < 2) continue;
-    const advice = networks.map((network, index) => `--bridge ${shellWord(`${network}=NAME${index + 1}`)}`);
-    result.warn(
-      joined[0].nic,
-      `--bridge joins the separate networks ${networks.join(' and ')} on bridge ${bridge}; to keep them apart, use ${advice.join(' ')}`,
-    );
-  }
+/** A guest such as a firewall relies on the separation of its networks. `input` is the domain before the resolvers ran. */
+export function warnOfJoins(input: Element, options: readonly BridgeOption[]): Resolver {
+  return (output, result) => {
+    const resolved = findAll(output, 'devices/interface');
+    const ports = findAll(input, 'devices/interface').map((nic, index) => {
+      const now = resolved[index] ?? nic;
+      return {
+        nic,
+        network: networkNames(nic, index)[0],
+        bridge: attributeAt(now, 'source', 'bridge'),
+        vlans: findAll(now, 'vlan/tag')
+          .map(({ attributes }) => attributes.get('id'))
+          .join(),
+      };
+    });
+    for (const port of ports.filter((one) => options.some(({ bridge }) => bridge === one.bridge))) {
+      const joined = ports.filter(({ bridge, vlans }) => bridge === port.bridge && vlans === port.vlans);
+      const networks = [...new Set(joined.map(({ network }) => quote(network)))];
+      if (joined[0] !== port || networks.length < 2) continue;
+      const advice = networks.map((network, index) => `--bridge ${shellWord(`${network}=NAME${index + 1}`)}`);
+      result.warn(
+        port.nic,
+        `--bridge joins the separate networks ${networks.join(' and ')} on bridge ${port.bridge ?? ''}; to keep them apart, use ${advice.join(' ')}`,
+      );
+    }
+  };
 }
 
 /**
@@ -89,7 +98,6 @@ export function assignBridges(options: readonly BridgeOption[]): Resolver {
   return async (domain, result, host) => {
     const unused = new Set(options);
     const nics = findAll(domain, 'devices/interface');
-    warnOfJoins(nics, options, result);
     for (const [index, nic] of nics.entries()) {
       const option = optionFor(nic, index, options);
       if (!option) continue;
@@ -97,6 +105,11 @@ export function assignBridges(options: readonly BridgeOption[]): Resolver {
       const name = attributeAt(nic, 'source', 'network');
       const network = name === undefined ? undefined : await attempt(host.libvirt('network', name));
       if (network && !(network instanceof AgentError)) inheritPortSettings(network, nic);
+      else if (attributeAt(nic, 'source', 'portgroup') && !find(nic, 'vlan'))
+        result.warn(
+          nic,
+          `the settings of port group ${quote(networkNames(nic, index)[0])} are unavailable on this host; if it has a VLAN, add <vlan> to the interface`,
+        );
       connect(nic, 'bridge', { bridge: option.bridge });
       const before = `'${nic.attributes.get('type') ?? ''}' ('${quote(networkNames(nic, index)[0])}')`;
       result.changed(nic, `connected the interface of type ${before} to bridge ${option.bridge}`);

@@ -16,10 +16,13 @@ export function inheritPortSettings(network: Element, nic: Element): void {
   for (const name of ['bandwidth', 'port', 'vlan', 'virtualport']) {
     // The network's own <bandwidth> limits all its guests together.
     const holders = name === 'bandwidth' ? groups : [...groups, network];
-    const [inherited] = holders.flatMap((holder) => findAll(holder, name));
+    const inherited = holders.flatMap((holder) => findAll(holder, name));
     const own = find(nic, name);
-    // An interface may hold only the parameters of a virtual port.
-    if (inherited && (!own || name === 'virtualport'))
-      copyContents(inherited, own ?? nic.addChild(name, 'source'));
+    if (!inherited[0] || (own && name !== 'virtualport')) continue;
+    const target = own ?? nic.addChild(name, 'source');
+    copyContents(inherited[0], target);
+    // An interface or a port group may hold only the parameters of a virtual port.
+    const type = [target, ...inherited].map(({ attributes }) => attributes.get('type')).find(Boolean);
+    if (name === 'virtualport' && type) target.setAttribute('type', type);
   }
 }

@@ -14,7 +14,13 @@ import { selectHardwareVersion } from './hardware-version.js';
 import { resolveHpet } from './hpet.js';
 import { resolveMacAddresses, resolveUuid } from './identity.js';
 import { resolveMachine } from './machine.js';
-import { assignBridges, missingBridgeOptions, resolveNetworks, type BridgeOption } from './network.js';
+import {
+  assignBridges,
+  missingBridgeOptions,
+  resolveNetworks,
+  warnOfJoins,
+  type BridgeOption,
+} from './network.js';
 import { reportMissingNvram, resolveNvram } from './nvram.js';
 import { Resolution, type Resolver } from './resolution.js';
 import { resolveVolumes } from './volume.js';
@@ -114,6 +120,7 @@ export async function resolveForImport(
     ...AT_IMPORT,
     assignBridges(bridges),
     ...AT_START,
+    warnOfJoins(input, bridges),
     reportMissingNvram,
     selectHardwareVersion,
     pinAddresses,

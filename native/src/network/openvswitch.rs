@@ -19,7 +19,8 @@ pub(super) fn attach(
 ) -> io::Result<()> {
     let (name, settings) = (&interface.tap, &interface.port);
     let step = || explain(format!("cannot add {name} to Open vSwitch bridge {bridge}"));
-    let datapath = tool::run(&format!("{VSCTL} get Bridge {bridge} datapath_type"));
+    let parent = parent_of(bridge).map_err(step())?;
+    let datapath = tool::run(&format!("{VSCTL} get Bridge {parent} datapath_type"));
     // That datapath reads frames from a packet socket, before nftables sees them.
     if datapath.map_err(step())? == "netdev" {
         if settings.filter.is_some() {
@@ -59,6 +60,11 @@ pub(super) fn attach(
     }
 }
 
+/// A bridge for one VLAN is only a port of its parent. Any other bridge is its own parent.
+fn parent_of(bridge: &str) -> io::Result<String> {
+    tool::run(&format!("{VSCTL} br-to-parent {bridge}"))
+}
+
 fn vlan_columns(Vlan { tagged, native }: &Vlan) -> String {
     let trunks: Vec<String> = tagged.iter().map(u16::to_string).collect();
     let trunks = trunks.join(",");
@@ -77,8 +83,14 @@ fn vlan_columns(Vlan { tagged, native }: &Vlan) -> String {
 /// # Errors
 /// If no thread can be created. A later failure is logged.
 pub fn flush_fdb(bridge: &str) -> io::Result<()> {
-    let command = format!("ovs-appctl --timeout=2 fdb/flush {bridge}");
-    run_in_background(command, None).map(drop)
+    let bridge = bridge.to_owned();
+    let flush = move || {
+        tool::run(&format!(
+            "ovs-appctl --timeout=2 fdb/flush {}",
+            parent_of(&bridge)?
+        ))
+    };
+    run_in_background(flush, None).map(drop)
 }
 
 /// The `iface-id` of a port. A controller such as OVN sends the guest's traffic to the host that shows it, so only an active
@@ -111,20 +123,24 @@ impl Binding {
             &self.claim
         } else {
             &self.release
-        };
-        match run_in_background(command.clone(), self.last.take()) {
+        }
+        .clone();
+        match run_in_background(move || tool::run(&command), self.last.take()) {
             Ok(thread) => *self.last.borrow_mut() = Some(thread),
-            Err(error) => tracing::warn!(command, %error, "failed to start ovs-vsctl"),
+            Err(error) => tracing::warn!(%error, "failed to start ovs-vsctl"),
         }
     }
 }
 
-fn run_in_background(command: String, after: Option<JoinHandle<()>>) -> io::Result<JoinHandle<()>> {
+fn run_in_background(
+    work: impl FnOnce() -> io::Result<String> + Send + 'static,
+    after: Option<JoinHandle<()>>,
+) -> io::Result<JoinHandle<()>> {
     let builder = thread::Builder::new().name("openvswitch".to_owned());
     builder.spawn(move || {
         let _ = after.map(JoinHandle::join);
-        if let Err(error) = tool::run(&command) {
-            tracing::warn!(command, %error, "an Open vSwitch command failed");
+        if let Err(error) = work() {
+            tracing::warn!(%error, "an Open vSwitch command failed");
         }
     })
 }

@@ -133,6 +133,22 @@ fn flush_forgets_the_learned_addresses() {
 }
 
 #[test]
+fn a_bridge_for_one_vlan_tags_its_port_and_can_be_flushed() {
+    in_lab(|lab| {
+        let switch = Switch::start("netdev");
+        switch.add_bridge("ovs0");
+        run("ovs-vsctl --timeout=60 add-br vlan10 ovs0 10");
+        let wire = TestPort::open(lab, "wire", Some("vlan10"), &base());
+        assert_eq!(run("ovs-vsctl get Port wire tag"), "10");
+        let is_known = || run("ovs-appctl fdb/show ovs0").contains("52:54:00:6b:00:01");
+        wire.send(&plain(GUEST, PEER, &[]));
+        eventually("the address is learned", || is_known().then_some(()));
+        flush_openvswitch_fdb("vlan10").expect("a thread");
+        eventually("the address is forgotten", || (!is_known()).then_some(()));
+    });
+}
+
+#[test]
 fn missing_bridge_and_a_filter_that_would_be_bypassed_are_refused() {
     in_lab(|lab| {
         let switch = Switch::start("netdev");
@@ -140,7 +156,7 @@ fn missing_bridge_and_a_filter_that_would_be_bypassed_are_refused() {
         let settings = json!({"openvswitch": {}, "filter": {"name": "clean-traffic"}});
         for (bridge, expected) in [
             ("ovs0", "bypasses <filterref>"),
-            ("ovs7", "no row \"ovs7\""),
+            ("ovs7", "no bridge named ovs7"),
         ] {
             let error = TestPort::try_open(lab, "guest", Some(bridge), &settings).err();
             let message = error.expect("refused").to_string();
