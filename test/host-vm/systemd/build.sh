@@ -4,7 +4,7 @@
 set -euo pipefail
 here=$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")
 output=$(readlink -m "$here/../../../cache/host-vm-systemd")
-base=${KEMARI_HOST_VM:-$output/../host-vm}
+base=${KEMARI_HOST_VM:-${output%/*}/host-vm}
 root=$output/root
 
 [ -n "${KEMARI_HOST_VM:-}" ] || bash "$here/../build.sh"
