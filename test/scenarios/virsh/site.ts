@@ -37,7 +37,7 @@ const FIRST_XML = domainXml({ disk: { source: DISK } })
 /** The domain `web` of the resource vm2. */
 const SECOND_XML = domainXml({ number: 2 })
   .replace('<name>vm2</name>', '<name>web</name>')
-  .replace('</devices>', `${display()}<!-- passwd='${PASSWORD}' --></devices>`);
+  .replace('</devices>', `${display(`passwd='${PASSWORD}'`)}</devices>`);
 
 /** Starts a command that runs until it exits or its host loses power. @returns a function that reads its output */
 export async function background(host: Place, name: string, command: readonly string[]) {
