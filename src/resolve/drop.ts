@@ -57,14 +57,8 @@ function dropPasswords({ root }: XmlDocument): Finding[] {
   return changes;
 }
 
-/** Removes the settings of the given kinds. @returns one change for each, with its consequence. */
-export function dropFeatures(document: XmlDocument, kinds: readonly string[], allowed: Allowed): Finding[] {
-  const changes = kinds.includes(PASSWORD) ? dropPasswords(document) : [];
-  for (const [feature, path] of Object.entries(SUPPORTED).filter(([one]) => kinds.includes(one)))
-    for (const element of findAll(document.root, path)) {
-      element.remove();
-      changes.push(removal(element.line, `<${element.name}>`, feature));
-    }
+function dropRefused(document: XmlDocument, kinds: readonly string[], allowed: Allowed): Finding[] {
+  const changes: Finding[] = [];
   for (const { line, text, feature, drop } of inspectDomain(document.root, allowed).refusals) {
     if (!drop || feature === undefined || !kinds.includes(feature)) continue;
     drop();
@@ -72,5 +66,21 @@ export function dropFeatures(document: XmlDocument, kinds: readonly string[], al
     changes.push(removal(line, subject, feature));
   }
   // A removal can expose another refusal, such as the next boot device.
-  return changes.length === 0 ? [] : [...changes, ...dropFeatures(document, kinds, allowed)];
+  return changes.length === 0 ? [] : [...changes, ...dropRefused(document, kinds, allowed)];
+}
+
+/** Removes the settings of the given kinds. @returns one change for each, with its consequence. */
+export function dropFeatures(document: XmlDocument, kinds: readonly string[], allowed: Allowed): Finding[] {
+  if (kinds.length === 0) return [];
+  // An option that a refusal advises must not remove the supported settings of other devices.
+  const refused = new Set(inspectDomain(document.root, allowed).refusals.map(({ feature }) => feature));
+  const changes = kinds.includes(PASSWORD) ? dropPasswords(document) : [];
+  for (const [feature, path] of Object.entries(SUPPORTED))
+    for (const element of kinds.includes(feature) && !refused.has(feature)
+      ? findAll(document.root, path)
+      : []) {
+      element.remove();
+      changes.push(removal(element.line, `<${element.name}>`, feature));
+    }
+  return [...changes, ...dropRefused(document, kinds, allowed)];
 }

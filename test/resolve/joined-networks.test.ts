@@ -37,3 +37,12 @@ test('port groups that keep their VLANs give no warning', async () => {
   expect(vm?.interfaces.map(({ port }) => port?.vlan?.native)).toEqual([10, 11]);
   expect(warnings).toEqual([]);
 });
+
+test('the --drop that a refusal advises keeps the filter of another interface', async () => {
+  const text = FIREWALL.replace(/<source dev=.*\/>/, "$&<filterref filter='site-rules'/>").replace(
+    "<source network='lan'/>",
+    "$&<filterref filter='clean-traffic'/>",
+  );
+  const { vm } = await atImport(text, await hostWithoutQemu(), { ...ALL, drop: ['filterref'] });
+  expect(vm?.interfaces.map(({ port }) => port?.filter?.name)).toEqual([undefined, 'clean-traffic']);
+});
