@@ -15,7 +15,7 @@ async function shell(host: Host, command: string, input = '') {
 test('the command that import prints works after input from a pipe', async () => {
   const host = await Host.create();
   const refused = await shell(host, 'kemari import - "$OUT"', domainText('cases/two-networks-one-bridge'));
-  expect([refused.exitCode, refused.stdout]).toEqual([2, expect.stringContaining('  stdin:22: ')]);
+  expect([refused.exitCode, refused.stdout]).toEqual([2, expect.stringContaining('  stdin:27: ')]);
   const command = /^ {2}(kemari import .*)$/m.exec(refused.stdout)?.[1] ?? '';
   const { exitCode, stdout } = await shell(host, command.replaceAll('NAME', 'br'));
   expect([exitCode, stdout]).toEqual([
