@@ -4,7 +4,7 @@ import { attributeAt, find, findAll, type Element } from '../common/xml.js';
 import { bridgeAdvice, bridgeOptions, networkNames } from '../domain/network-name.js';
 import { MACVTAP_MODES } from '../domain/port.js';
 import { inheritPortSettings } from './port-settings.js';
-import { attempt, type Resolution, type Resolver } from './resolution.js';
+import { attempt, type Resolver } from './resolution.js';
 
 /** One `--bridge [SOURCE=]NAME` option. */
 export interface BridgeOption {
