@@ -174,6 +174,8 @@ export const LONG_SUITES: readonly Suite[] = [
       ...agentTests('actions', 'start', 'concurrency', 'choose-endpoints', 'disks', 'log-disk', 'names'),
       ...agentTests('actions', 'reload-agent', 'missed-reload', 'validate-all', 'validate-host'),
       ...agentTests('actions', 'failure-modes', 'live-settings', 'slow-cluster', 'deferred-start'),
+      ...agentTests('actions', 'lifecycle'),
+      ...agentTests('supervisor/process', 'engine-failure'),
       ...agentTests('actions/offline', 'publish-state'),
       ...agentTests('actions/monitor', 'deep', 'hanging-disk'),
       ...agentTests(
