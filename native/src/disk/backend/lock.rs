@@ -53,8 +53,17 @@ impl fmt::Display for LockHolder {
 /// An image lock, released on drop.
 #[derive(Debug)]
 pub struct Lock {
-    /// Closing this file releases the locks.
-    _file: File,
+    file: File,
+    bytes: Vec<u32>,
+}
+
+impl Drop for Lock {
+    /// Closing the file is not enough. A child process shares its locks between fork(2) and exec(2).
+    fn drop(&mut self) {
+        for &byte in &self.bytes {
+            let _ = free(&self.file, byte);
+        }
+    }
 }
 
 impl Lock {
@@ -86,7 +95,7 @@ impl Lock {
         if others == OtherHolders::Gone
             || !theirs.any(|byte| is_locked(&file, byte).unwrap_or(false))
         {
-            return Ok(Ok(Some(Self { _file: file })));
+            return Ok(Ok(Some(Self { file, bytes: ours })));
         }
         for byte in ours {
             free(&file, byte)?;
@@ -108,4 +117,20 @@ fn is_locked_here(file: &File) -> io::Result<bool> {
     Ok(locks
         .lines()
         .any(|lock| lock.split_whitespace().any(|field| field == name)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_of_the_descriptor_does_not_keep_the_lock() {
+        let image = tempfile::NamedTempFile::new().expect("a file");
+        let take = || Lock::take(image.path(), false, OtherHolders::Live).expect("open");
+        let lock = take().expect("free").expect("lock support");
+        let _inherited = lock.file.try_clone().expect("dup");
+        assert_eq!(take().err(), Some(LockHolder::Here));
+        drop(lock);
+        assert!(take().is_ok());
+    }
 }
