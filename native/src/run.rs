@@ -19,7 +19,7 @@ use crate::control::{self, Event, SharedStatus, Status};
 use crate::definition::{Registry, descriptor_path};
 use crate::guest::accel::{self, Accel};
 use crate::guest::dirty::choice::{self, Kind};
-use crate::guest::{GuestError, Platform, Start, marks, qemu, xen};
+use crate::guest::{GuestError, Launch, Platform, Start, marks, qemu, xen};
 use crate::host::{Host, HostedVm};
 use crate::limits::Sizes;
 use crate::link::{Dialer, Key, KeyError, ListenError, Listener};
@@ -181,8 +181,12 @@ fn run_with<G: HostedVm>(
         marks,
         alive: Alive::default(),
     };
-    let guest =
-        G::launch(&spec, &platform, Start::Incoming, wake.clone()).map_err(EngineError::Start)?;
+    let launch = Launch {
+        spec: &spec,
+        platform: platform.clone(),
+        wake: wake.clone(),
+    };
+    let guest = G::launch(launch, Start::Incoming).map_err(EngineError::Start)?;
 
     let status = first_status(&spec, id, &platform, guest.pid());
     let shared_status = SharedStatus::new(status, platform.alive.clone());

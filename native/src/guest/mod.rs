@@ -16,7 +16,7 @@ pub mod xen;
 
 pub use allocation::AllocationError;
 pub use error::GuestError;
-pub use platform::Platform;
+pub use platform::{Launch, Platform};
 pub use stores::marks;
 pub use vm::{
     AfterSave, Applied, CapturedAt, Devices, Drives, GuestEvent, GuestTime, Memory, Network,

@@ -6,6 +6,8 @@ use crate::alive::Alive;
 use crate::disk::Bitmap;
 use crate::guest::accel::{self, Accel};
 use crate::guest::dirty::choice::{self, Kind};
+use crate::spec::Spec;
+use crate::wake::Wake;
 
 /// Chosen once, when the engine starts.
 #[derive(Debug, Clone)]
@@ -33,4 +35,15 @@ impl Platform {
             alive: Alive::default(),
         }
     }
+}
+
+/// What every VM needs for its start.
+#[derive(Debug)]
+pub struct Launch<'a> {
+    /// The machine and its resources.
+    pub spec: &'a Spec,
+    /// What this host provides for `spec`.
+    pub platform: Platform,
+    /// Signalled by disk events.
+    pub wake: Wake,
 }

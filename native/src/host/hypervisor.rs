@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use crate::disk::Disks;
 use crate::guest::xen::error::XenError;
-use crate::guest::{GuestError, Platform, Standby, Start, TestRestore, Vm, qemu, xen};
+use crate::guest::{GuestError, Launch, Standby, Start, TestRestore, Vm, qemu, xen};
 use crate::role::{BufferSizes, SecondaryBuffers};
 use crate::spec::Spec;
 use crate::wake::Wake;
@@ -35,18 +35,12 @@ pub trait HostedVm: Vm<Disks = Disks> + Sized + Send + 'static {
     type Standby: Standby<Self, SecondaryBuffers> + Send;
 
     /// Starts a VM with its vCPUs stopped.
-    fn launch(spec: &Spec, platform: &Platform, how: Start, wake: Wake)
-    -> Result<Self, GuestError>;
+    fn launch(with: Launch<'_>, how: Start) -> Result<Self, GuestError>;
 
     /// Replaces this waiting VM with one for a cold start.
-    fn boot_instead(
-        self,
-        spec: &Spec,
-        platform: &Platform,
-        wake: Wake,
-    ) -> Result<Self, GuestError> {
+    fn boot_instead(self, with: Launch<'_>) -> Result<Self, GuestError> {
         drop(self);
-        Self::launch(spec, platform, Start::Cold, wake)
+        Self::launch(with, Start::Cold)
     }
 
     /// Prepares a test restore of this replica.
@@ -55,11 +49,9 @@ pub trait HostedVm: Vm<Disks = Disks> + Sized + Send + 'static {
     /// Starts a standby VM on this guest's RAM.
     fn standby(
         &self,
-        spec: &Spec,
-        platform: &Platform,
+        with: Launch<'_>,
         wanted: &Fingerprint,
         measures: BufferSizes,
-        wake: Wake,
     ) -> Result<Self::Standby, GuestError>;
 
     /// The descriptors of the VM.
@@ -81,22 +73,12 @@ impl HostedVm for qemu::Guest {
     type TestRestore = qemu::QemuTestRestore;
     type Standby = qemu::StandbyQemu<SecondaryBuffers>;
 
-    fn launch(
-        spec: &Spec,
-        platform: &Platform,
-        how: Start,
-        wake: Wake,
-    ) -> Result<Self, GuestError> {
-        Self::start(spec, platform, how, wake)
+    fn launch(with: Launch<'_>, how: Start) -> Result<Self, GuestError> {
+        Self::start(with.spec, &with.platform, how, with.wake)
     }
 
-    fn boot_instead(
-        self,
-        spec: &Spec,
-        platform: &Platform,
-        wake: Wake,
-    ) -> Result<Self, GuestError> {
-        self.into_cold_start(spec, platform, wake)
+    fn boot_instead(self, with: Launch<'_>) -> Result<Self, GuestError> {
+        self.into_cold_start(with.spec, &with.platform, with.wake)
     }
 
     fn test_restore(&self, spec: &Spec, wake: Wake) -> Result<Self::TestRestore, GuestError> {
@@ -107,14 +89,18 @@ impl HostedVm for qemu::Guest {
 
     fn standby(
         &self,
-        spec: &Spec,
-        platform: &Platform,
+        with: Launch<'_>,
         wanted: &Fingerprint,
         measures: BufferSizes,
-        wake: Wake,
     ) -> Result<Self::Standby, GuestError> {
         let secondary_buffers = || SecondaryBuffers::new(measures);
-        self.start_standby(spec, platform, wanted, secondary_buffers, wake)
+        self.start_standby(
+            with.spec,
+            &with.platform,
+            wanted,
+            secondary_buffers,
+            with.wake,
+        )
     }
 
     fn descriptors(&self) -> Descriptors<'_> {
@@ -139,13 +125,8 @@ impl HostedVm for xen::Guest {
     type TestRestore = xen::StateCheck;
     type Standby = Infallible;
 
-    fn launch(
-        spec: &Spec,
-        platform: &Platform,
-        how: Start,
-        wake: Wake,
-    ) -> Result<Self, GuestError> {
-        Self::start(spec, platform, how, wake)
+    fn launch(with: Launch<'_>, how: Start) -> Result<Self, GuestError> {
+        Self::start(with, how)
     }
 
     fn test_restore(&self, _: &Spec, wake: Wake) -> Result<xen::StateCheck, GuestError> {
@@ -154,11 +135,9 @@ impl HostedVm for xen::Guest {
 
     fn standby(
         &self,
-        _: &Spec,
-        _: &Platform,
+        _: Launch<'_>,
         _: &Fingerprint,
         _: BufferSizes,
-        _: Wake,
     ) -> Result<Infallible, GuestError> {
         Err(XenError::SharedRam.into())
     }

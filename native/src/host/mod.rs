@@ -17,7 +17,7 @@ pub use self::hypervisor::HostedVm;
 use crate::clock::HostClock;
 use crate::definition::Registry;
 use crate::guest::qemu::machine::executable;
-use crate::guest::{GuestError, Platform, Start};
+use crate::guest::{GuestError, Launch, Platform, Start};
 use crate::link::{Channel, Dialer, Fetcher, Listener};
 use crate::network;
 use crate::release::{AgentServer, HostDevice};
@@ -65,6 +65,14 @@ impl<G> Host<G> {
             ..self.platform.clone()
         }
     }
+
+    fn launch_of<'a>(&self, spec: &'a Spec) -> Launch<'a> {
+        Launch {
+            spec,
+            platform: self.platform_for(spec),
+            wake: self.wake.clone(),
+        }
+    }
 }
 
 impl<G: HostedVm> Ports for Host<G> {
@@ -78,11 +86,11 @@ impl<G: HostedVm> Ports for Host<G> {
     type Standby = G::Standby;
 
     fn start_guest(&self, spec: &Spec, how: Start) -> Result<G, GuestError> {
-        G::launch(spec, &self.platform_for(spec), how, self.wake.clone())
+        G::launch(self.launch_of(spec), how)
     }
 
     fn start_cold(&self, spec: &Spec, waiting: G) -> Result<G, GuestError> {
-        waiting.boot_instead(spec, &self.platform_for(spec), self.wake.clone())
+        waiting.boot_instead(self.launch_of(spec))
     }
 
     fn prepare_exit(&self) {
@@ -100,13 +108,7 @@ impl<G: HostedVm> Ports for Host<G> {
         wanted: &Fingerprint,
         measures: BufferSizes,
     ) -> Result<G::Standby, GuestError> {
-        guest.standby(
-            spec,
-            &self.platform_for(spec),
-            wanted,
-            measures,
-            self.wake.clone(),
-        )
+        guest.standby(self.launch_of(spec), wanted, measures)
     }
 
     fn adopt_definition(

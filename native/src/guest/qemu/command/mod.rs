@@ -67,10 +67,7 @@ pub fn arguments(
     purpose: Purpose,
 ) -> Vec<OsString> {
     let mut list: Vec<OsString> = Vec::new();
-    let mut add = |option: &str, value: OsString| {
-        list.push(option.into());
-        list.push(value);
-    };
+    let mut add = |option: &str, value: OsString| list.extend([option.into(), value]);
     let memory = machine.memory_mib;
     let (suffix, share) = match purpose {
         Purpose::Boot | Purpose::Incoming => ("", "on"),
@@ -123,10 +120,7 @@ pub fn device_arguments(
     purpose: Purpose,
 ) -> Vec<OsString> {
     let mut list: Vec<OsString> = Vec::new();
-    let mut add = |option: &str, value: OsString| {
-        list.push(option.into());
-        list.push(value);
-    };
+    let mut add = |option: &str, value: OsString| list.extend([option.into(), value]);
     if let Some(kernel) = &machine.kernel {
         add("-kernel", kernel.clone().into());
         if let Some(initrd) = &machine.initrd {

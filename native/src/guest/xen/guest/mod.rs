@@ -23,7 +23,7 @@ use crate::guest::qemu::agent_port::AgentPort;
 use crate::guest::qemu::exit;
 use crate::guest::qemu::machine::fingerprint;
 use crate::guest::qemu::machine::identity::Identity;
-use crate::guest::{Drives, GuestEvent, Platform, Start, Vm, stores};
+use crate::guest::{Drives, GuestEvent, Launch, Start, Vm, stores};
 use crate::spec::{Drive, DriveChange, Spec};
 use crate::wake::Wake;
 use crate::wire::Fingerprint;
@@ -52,17 +52,13 @@ pub struct Guest {
 }
 
 impl Guest {
-    /// Creates a paused domain and its QEMU. Disk events signal `wake`.
+    /// Creates a paused domain and its QEMU.
     ///
     /// # Errors
     /// Returns a [`GuestError`] and leaves no QEMU running. The keeper destroys any domain.
-    pub fn start(
-        spec: &Spec,
-        platform: &Platform,
-        how: Start,
-        wake: Wake,
-    ) -> Result<Self, GuestError> {
-        let disks = stores::disks(spec, &platform.marks, wake)?;
+    pub fn start(with: Launch<'_>, how: Start) -> Result<Self, GuestError> {
+        let (spec, platform) = (with.spec, &with.platform);
+        let disks = stores::disks(spec, &platform.marks, with.wake)?;
         if how == Start::Cold {
             // A secondary must not open the disks yet, because the primary may be writing to them.
             disks.open(OtherHolders::Live)?;
