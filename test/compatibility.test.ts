@@ -1,67 +1,130 @@
-// Scripts, configurations and stored files of release be195c3 keep working. The status fields are checked on a cluster
-// (demo/verify.ts), and the disk bitmaps in native/src/disk/replication/bitmap/tests.rs.
+// Scripts, configurations and stored files of each release keep working. Other tests cover the JSON output (demo/verify.ts
+// and the suite upgrade), the metrics, the backups and the disk bitmaps.
 import { DOMParser } from '@xmldom/xmldom';
-import { expect, test } from 'vitest';
+import * as v from 'valibot';
+import { describe, expect, test } from 'vitest';
 import manifest from '../package.json' with { type: 'json' };
 import { commands } from '../src/cli/commands.js';
 import { pathsOf } from '../src/common/paths.js';
+import { outdatedAttribute, requestAttribute } from '../src/fencing/outdate-token.js';
+import {
+  lastFailureAttribute,
+  protectionAttribute,
+  statusAttribute,
+} from '../src/pacemaker/cluster-status.js';
+import { exitCodeOf } from '../src/pacemaker/exit-codes.js';
+import { constraintId, generationAttribute } from '../src/pacemaker/fencing-constraint.js';
 import { metadataXml } from '../src/pacemaker/metadata.js';
+import { SYNC_ADDRESS_ATTRIBUTE } from '../src/pacemaker/sync-address.js';
+import { PORT_RESERVATION } from '../src/pacemaker/sync-ports.js';
+import { inconsistencyAttribute, nodeStateAttribute, scoreAttribute } from '../src/state/attribute.js';
 import { DurableStore } from '../src/state/durable-state.js';
-import { RELEASED, lostFields, released } from './fixtures/released.js';
+import { thawAttribute } from '../src/supervisor/freeze/thaw-reminder.js';
+import { endpointAttribute } from '../src/supervisor/settings/peer-settings.js';
+import { RELEASES, lostFields, released, releasedPath } from './fixtures/released.js';
 
 test.for(['n1', 'n2'])('the released state.json of %s loads', async (node) => {
-  const store = new DurableStore(pathsOf(node, { KEMARI_STATE_DIR: RELEASED }));
-  expect(await store.load()).toEqual(JSON.parse(released(`${node}/state.json`)));
+  const store = new DurableStore(pathsOf(node, { KEMARI_STATE_DIR: releasedPath('0.1.0') }));
+  expect(await store.load()).toEqual(JSON.parse(released('0.1.0', `${node}/state.json`)));
 });
 
-/** The names of the `tag` elements in the released and in the current metadata, optionally only those with `flag="1"`. */
-function names(tag: string, flag?: string) {
-  const read = (xml: string) =>
-    [...new DOMParser().parseFromString(xml, 'text/xml').getElementsByTagName(tag)]
-      .filter((element) => flag === undefined || element.getAttribute(flag) === '1')
-      .map((element) => element.getAttribute('name'));
-  return { before: read(released('meta-data.xml')), now: read(metadataXml(manifest.version)) };
-}
+const releasedCommands = v.array(
+  v.object({
+    name: v.string(),
+    arguments: v.array(v.object({ name: v.string(), required: v.boolean() })),
+    switches: v.array(v.string()),
+    options: v.array(v.string()),
+    codes: v.array(v.number()),
+  }),
+);
 
-test.for([
-  ['action', names('action')],
-  ['parameter', names('parameter')],
-  ['reloadable parameter', names('parameter', 'reloadable')],
-] as const)('the metadata has every released %s', ([, { before, now }]) => {
-  expect(before).not.toEqual([]);
-  expect(now).toEqual(expect.arrayContaining(before));
+describe.for(RELEASES)('release %s', (release) => {
+  /** The names of the `tag` elements in the released and in the current metadata, optionally only those with `flag="1"`. */
+  function names(tag: string, flag?: string) {
+    const read = (xml: string) =>
+      [...new DOMParser().parseFromString(xml, 'text/xml').getElementsByTagName(tag)]
+        .filter((element) => flag === undefined || element.getAttribute(flag) === '1')
+        .map((element) => element.getAttribute('name'));
+    return { before: read(released(release, 'meta-data.xml')), now: read(metadataXml(manifest.version)) };
+  }
+
+  test.for([
+    ['action', names('action')],
+    ['parameter', names('parameter')],
+    ['reloadable parameter', names('parameter', 'reloadable')],
+  ] as const)('the metadata has every released %s', ([, { before, now }]) => {
+    expect(before).not.toEqual([]);
+    expect(now).toEqual(expect.arrayContaining(before));
+  });
+
+  test('no parameter has become required', () => {
+    const { before, now } = names('parameter', 'required');
+    expect(before).toEqual(expect.arrayContaining(now));
+  });
+
+  test('each command keeps its arguments, options and exit codes', () => {
+    for (const before of v.parse(releasedCommands, JSON.parse(released(release, 'commands.json')))) {
+      const now = commands.find(({ name }) => name === before.name);
+      expect(now, before.name).toBeDefined();
+      const { arguments: positionals = [], switches = [], options = [], codes = [] } = now ?? {};
+      const present = {
+        switches: switches.map(({ name }) => name),
+        options: options.map(({ name }) => name),
+        codes: codes.map(([code]) => code),
+      };
+      for (const kind of ['switches', 'options', 'codes'] as const)
+        expect(present[kind], before.name).toEqual(expect.arrayContaining(before[kind]));
+      const required = (list: readonly { required: boolean }[]) => list.filter((one) => one.required).length;
+      expect(positionals.length, before.name).toBeGreaterThanOrEqual(before.arguments.length);
+      expect(required(positionals), before.name).toBeLessThanOrEqual(required(before.arguments));
+    }
+  });
 });
 
-test('no parameter has become required', () => {
-  const { before, now } = names('parameter', 'required');
-  expect(before).toEqual(expect.arrayContaining(now));
+test('each kind of error keeps its exit code', () => {
+  expect(exitCodeOf).toMatchObject({
+    'bad-parameter': 5,
+    'bad-config': 2,
+    'missing-requirement': 5,
+    'not-permitted': 4,
+    'state-unusable': 1,
+    refused: 1,
+    'not-running': 7,
+    'engine-failed': 1,
+    protocol: 1,
+    timeout: 1,
+    unavailable: 1,
+    survivor: 1,
+    'unknown-command': 3,
+  });
 });
 
-test.for([
-  ...['monitor', 'start', 'stop', 'promote', 'demote', 'reload-agent', 'notify', 'meta-data', 'validate-all'],
-  ...['supervise', 'read-state', 'settle-state', 'tell-disk', 'man'],
-  'keygen [FILE] --force --json',
-  'check-config FILE --allow-qemu-commandline --json',
-  'import FILE [OUTPUT] --allow-qemu-commandline --force',
-  'status [RESOURCE] --json',
-  'doctor --json',
-  'fence-peer RESOURCE --dry-run',
-])('kemari %s exists', (usage) => {
-  const [name, ...words] = usage.split(' ');
-  const command = commands.find((one) => one.name === name);
-  expect(command).toBeDefined();
-  const { switches = [], arguments: positionals = [] } = command ?? {};
-  const matching = (pattern: RegExp) => words.filter((word) => pattern.test(word));
-  expect(switches.map((flag) => `--${flag.name}`)).toEqual(expect.arrayContaining(matching(/^--/)));
-  expect(positionals.length).toBeGreaterThanOrEqual(matching(/^[^-]/).length);
-  expect(positionals.filter(({ required }) => required).length).toBeLessThanOrEqual(
-    matching(/^[A-Z]/).length,
-  );
+test('the node attributes and the fencing constraint keep their names', () => {
+  const names = {
+    'kemari-vm1': statusAttribute,
+    'kemari-vm1-disk': nodeStateAttribute,
+    'kemari-ask-vm1': requestAttribute,
+    'kemari-claim-vm1': constraintId,
+    'kemari-endpoint-vm1': endpointAttribute,
+    'kemari-failure-vm1': lastFailureAttribute,
+    'kemari-generation-vm1': generationAttribute,
+    'kemari-inconsistent-vm1': inconsistencyAttribute,
+    'kemari-outdated-vm1': outdatedAttribute,
+    'kemari-protection-vm1': protectionAttribute,
+    'kemari-thaw-vm1': thawAttribute,
+    'master-vm1': scoreAttribute,
+  };
+  expect(Object.values(names).map((nameOf) => nameOf('vm1'))).toEqual(Object.keys(names));
+  expect([SYNC_ADDRESS_ATTRIBUTE, PORT_RESERVATION]).toEqual(['kemari-sync-address', 'kemari-sync-port']);
 });
 
-test('every released npm script exists', () => {
-  const scripts = 'bench chaos build build:ts build:native demo fuzz lint test test:fast test:unit';
-  expect(Object.keys(manifest.scripts)).toEqual(expect.arrayContaining(scripts.split(' ')));
+test('every released npm script and executable exists', () => {
+  const scripts = [
+    ...['bench', 'chaos', 'build', 'build:ts', 'build:native', 'demo', 'fuzz', 'lint'],
+    ...['package', 'prepack', 'prepare', 'test', 'test:fast', 'test:long', 'test:unit'],
+  ];
+  expect(Object.keys(manifest.scripts)).toEqual(expect.arrayContaining(scripts));
+  expect(Object.keys(manifest.bin)).toEqual(expect.arrayContaining(['kemari', 'kemari-install-agent']));
 });
 
 test('the field comparison detects removed and retyped fields', () => {

@@ -12,6 +12,7 @@ import {
   replyEnvelope,
   statusReply,
 } from '../../src/engine/messages.js';
+import { RELEASES, lostFields, released } from '../fixtures/released.js';
 
 /** The body of any reply: a command result or an error with a known code. */
 const body = v.union([
@@ -28,6 +29,10 @@ const files = [
   ['replies.json', engineReply],
   ['events.json', engineEvent],
 ] as const;
+
+/** The command, event or error code of a message. Undefined for a successful reply. */
+const kindOf = ({ command, event, error }: Record<string, unknown>) =>
+  command ?? event ?? (error as { code: string } | undefined)?.code;
 
 describe.each(files)('golden samples of control/%s', async (name, schema) => {
   const samples = JSON.parse(await readFile(new URL(`control/${name}`, import.meta.url), 'utf8')) as Record<
@@ -47,6 +52,23 @@ describe.each(files)('golden samples of control/%s', async (name, schema) => {
     (_, sample) => {
       expect(v.safeParse(schema, { ...sample, v: 2 }).success).toBe(false);
       expect(v.safeParse(schema, { ...sample, v: undefined }).success).toBe(false);
+    },
+  );
+
+  // The engine's tests read the current samples, so this also covers the engine.
+  test.for(RELEASES)(
+    'each message of release %s is accepted, and a current sample has its fields',
+    (release) => {
+      const messages = JSON.parse(released(release, `control/${name}`)) as Record<string, unknown>[];
+      expect(messages).not.toEqual([]);
+      for (const message of messages) {
+        expect(v.parse(schema, message)).toMatchObject(message);
+        const successors = samples.filter((sample) => kindOf(sample) === kindOf(message));
+        expect(
+          successors.map((sample) => lostFields(message, sample)),
+          JSON.stringify(message),
+        ).toContainEqual([]);
+      }
     },
   );
 });

@@ -1,7 +1,6 @@
 // Runs the demo scenario as a test.
 import { expect, onTestFinished } from 'vitest';
 import { lostFields, released } from '../fixtures/released.js';
-import { resourceStatus } from '../lab/kemari/status.js';
 import { Lab } from '../lab/lab.js';
 import { Reporter } from './reporter.js';
 import { checkGuarantees } from './result.js';
@@ -29,11 +28,14 @@ export async function verifyDemo(debian: string | undefined, pacemaker: string):
   failed = false;
 }
 
-/** `kemari status --json` has every field that the last release printed. */
+/** `kemari status --json` has every field that a release printed. */
 async function expectReleasedFields(lab: Lab, node: string, role: string): Promise<void> {
-  const status = await resourceStatus(lab, node, 'vm1');
-  expect(status.engine?.role).toBe(role);
-  const lost = lostFields(JSON.parse(released(`status-${role}.json`)), status);
+  const list = JSON.parse(await lab.node(node).run(['kemari', 'status', '--json'])) as unknown[];
+  expect(list).toMatchObject([{ engine: { role } }]);
+  const lost = [
+    ...lostFields(JSON.parse(released('0.1.0', `status-${role}.json`)), list[0]),
+    ...lostFields(JSON.parse(released('0.2.0', `status-${role}.json`)), list),
+  ];
   // The keys of peer_disks are node names, not fields.
-  expect(lost.filter((path) => !/^\.peer_disks\.\w+$/.test(path))).toEqual([]);
+  expect(lost.filter((path) => !/\.peer_disks\.\w+$/.test(path))).toEqual([]);
 }

@@ -7,8 +7,9 @@ import { BackupDirectory } from '../../src/disks/backup-directory.js';
 import { sha256 } from '../../src/disks/checksum.js';
 import { readManifest } from '../../src/disks/manifest.js';
 import { StoredBackup } from '../../src/disks/stored-backup.js';
+import { releasedPath } from '../fixtures/released.js';
 
-const RELEASED = 'test/fixtures/released/backup';
+const RELEASED = releasedPath('0.2.0', 'backup');
 /** Not a multiple of the checksum's block size. */
 const BYTES = (8 << 20) + 512;
 const { signal } = new AbortController();

@@ -227,7 +227,7 @@ test('the VMs in the output of Pacemaker 3 are found', () => {
 });
 
 const replyOf = (role: string) =>
-  JSON.parse(released(`status-${role}.json`)) as InstanceStatus & { engine: ReportedEngineStatus };
+  JSON.parse(released('0.1.0', `status-${role}.json`)) as InstanceStatus & { engine: ReportedEngineStatus };
 
 test('supervisors of the last release give a protected VM', () => {
   const { report } = localInstanceOf(replyOf('primary'));

@@ -5,11 +5,11 @@ import type { ReportedEngineStatus } from '../../src/engine/messages.js';
 import { localInstanceOf } from '../../src/monitoring/local-instance.js';
 import { parseListenAddress, serveMetrics } from '../../src/monitoring/metrics-server.js';
 import { formatMetrics } from '../../src/monitoring/metrics.js';
-import { evidenceOf, protectionOf } from '../../src/monitoring/overview.js';
+import { evidenceOf, protectionOf, type Protection } from '../../src/monitoring/overview.js';
 import { released } from '../fixtures/released.js';
 
 const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
-const reply = JSON.parse(released('status-primary.json')) as { engine: ReportedEngineStatus };
+const reply = JSON.parse(released('0.1.0', 'status-primary.json')) as { engine: ReportedEngineStatus };
 
 function metricsOf(engine: ReportedEngineStatus): Promise<string> {
   const local = { ...localInstanceOf({ ...reply, engine }), read_at_ms: 0 };
@@ -17,7 +17,7 @@ function metricsOf(engine: ReportedEngineStatus): Promise<string> {
   return formatMetrics({ cluster: 'down', vms: [{ resource: 'vm1', protection, local, is_local: true }] });
 }
 
-test('an engine of the last release has no samples for the newer counters', async () => {
+test('an engine of release 0.1.0 has no samples for the newer counters', async () => {
   const lines = (await metricsOf(reply.engine)).split('\n');
   expect(lines).toEqual(
     expect.arrayContaining([
@@ -29,6 +29,20 @@ test('an engine of the last release has no samples for the newer counters', asyn
     ]),
   );
   expect(lines.filter((line) => line.startsWith('kemari_pause'))).toEqual([]);
+});
+
+test('every metric of release 0.2.0 keeps its type and its labels', async () => {
+  const [status] = JSON.parse(released('0.2.0', 'status-primary.json')) as [
+    typeof reply & { protection: Protection },
+  ];
+  const local = { ...localInstanceOf(status), read_at_ms: 0 };
+  const vms = [{ resource: 'vm1', protection: status.protection, local, is_local: true }];
+  const withoutValues = (text: string) => text.match(/^(?:# TYPE .*|kemari_\S+)/gm) ?? [];
+  const before = withoutValues(released('0.2.0', 'metrics.txt'));
+  expect(before).toContain('kemari_engine_up{vm="vm1"}');
+  expect(withoutValues(await formatMetrics({ cluster: 'down', vms }))).toEqual(
+    expect.arrayContaining(before),
+  );
 });
 
 test('durations are in seconds', async () => {

@@ -25,7 +25,7 @@ test('one inconsistent or invalidated bitmap makes the node inconsistent', async
   const paths = pathsOf('vm1', { KEMARI_STATE_DIR: directory });
   expect(await hasInconsistentDisk(paths)).toBe(false);
 
-  const consistent = await readFile('test/fixtures/released/n2/vda.marks');
+  const consistent = await readFile('test/fixtures/released/0.1.0/n2/vda.marks');
   await mkdir(paths.state_dir);
   await writeFile(bitmapPath(paths, 'vda'), consistent);
   expect(await hasInconsistentDisk(paths)).toBe(false);
@@ -40,7 +40,7 @@ test('a restored disk keeps the replica ID of its bitmap, also in a second resto
   onTestFinished(() => rm(directory, { recursive: true }));
   const paths = pathsOf('vm1', { KEMARI_STATE_DIR: directory });
   await mkdir(paths.state_dir);
-  await writeFile(bitmapPath(paths, 'vda'), await readFile('test/fixtures/released/n2/vda.marks'));
+  await writeFile(bitmapPath(paths, 'vda'), await readFile('test/fixtures/released/0.1.0/n2/vda.marks'));
   expect(await hadContent(paths, 'vda')).toBe(true);
   for (const label of ['/one\ninode 1\n', '/other\ninode 2\n']) {
     await markRestored(paths, 'vda', label);

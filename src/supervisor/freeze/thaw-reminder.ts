@@ -17,10 +17,12 @@ export interface ThawReminder {
 const CONFIRM_ATTEMPTS = 20;
 const CONFIRM_INTERVAL_MS = 100;
 
+export const thawAttribute = (resource: string): string => `kemari-thaw-${resource}`;
+
 /** Uses one private attribute for each node, because Pacemaker deletes the attributes of a failed node. */
 export function thawAttributes(launch: Launch): ThawReminder {
   const { resource, node } = launch;
-  const name = `kemari-thaw-${resource}`;
+  const name = thawAttribute(resource);
   // The local node comes last. The attribute manager delivers updates in order, so its value confirms the others.
   const nodes = () => [...launch.peers, node];
   return {

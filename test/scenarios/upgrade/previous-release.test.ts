@@ -2,11 +2,13 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFailed, onTestFinished, test, type TestContext } from 'vitest';
+import { lostFields } from '../../fixtures/released.js';
 import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
 import { tunedCommand, moveCommand } from '../../lab/kemari/resource.js';
 import { PROJECT } from '../../lab/project.js';
+import { WriteVerifier } from '../../lab/traffic/write-verifier.js';
 import { waitFor } from '../../lab/wait-for.js';
-import { expectRefusal, kemari } from '../operations/disk-commands.js';
+import { SLOW, expectRefusal, kemari, outputOf, pcsResource } from '../operations/disk-commands.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 import { IMAGE, createImages, cutPower, rollingUpgrade, underLoad, upgradeNode } from './procedure.js';
 
@@ -124,4 +126,48 @@ describe.for(['0.1.0', '0.2.0'])('from release %s', (release) => {
       expect(await lab.node(target).run(['crm_mon', '--output-as=xml'])).not.toContain('fail-count=');
     });
   });
+});
+
+/** The JSON output of the commands that work beside a protected guest. Also writes a backup to `directory`. */
+async function jsonOutputs(guest: ProtectedGuest, directory: string) {
+  const primary = await guest.protected();
+  const run = async (...words: string[]): Promise<unknown> =>
+    JSON.parse((await guest.lab.exec(primary, ['kemari', ...words, '--json'], SLOW)).stdout);
+  const findings = (await run('doctor')) as object[];
+  return {
+    status: await run('status', '--all'),
+    // The number and the order of the findings differ between releases.
+    doctor: Object.assign({}, ...findings) as object,
+    config: await run('check-config', `/etc/kemari/${RESOURCE}.xml`),
+    keygen: await run('keygen', `${directory}.key`),
+    backup: await run('backup', RESOURCE, directory),
+  };
+}
+
+test('a backup of release 0.2.0 is restored, and the commands keep their JSON fields', async (context) => {
+  const guest = await startPrevious(context, '0.2.0');
+  const { lab } = guest;
+  const primary = await guest.primary();
+  const verifier = await WriteVerifier.open(lab);
+  await verifier.waitForEntries(20);
+  const backed_up = verifier.entries;
+  const before = await jsonOutputs(guest, '/srv/old');
+  await verifier.waitForEntries(20);
+  await verifier.close();
+  await pcsResource(guest, 'disable');
+  for (const node of lab.nodes) await install(guest, node);
+
+  expect(outputOf(await kemari(guest, primary, 'restore', '/srv/old', '--json'))).toMatchObject({
+    resource: RESOURCE,
+    node: primary,
+    time: (before.backup as { time: string }).time,
+    disks: ['vda'],
+  });
+  await pcsResource(guest, 'enable');
+  expect(await guest.protected()).toBe(primary);
+  const restored = await waitFor('the guest to boot', () => WriteVerifier.open(lab), SLOW);
+  expect(restored.entries).toBeGreaterThanOrEqual(backed_up);
+  expect(restored.entries).toBeLessThan(verifier.entries);
+  await restored.close();
+  expect(lostFields(before, await jsonOutputs(guest, '/srv/new'))).toEqual([]);
 });

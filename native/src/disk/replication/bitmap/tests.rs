@@ -253,7 +253,7 @@ fn updates_are_flushed() {
 /// The store digest depends on the original image file, so this test decodes the bitmaps without `Bitmap::find`.
 #[test]
 fn released_bitmaps_still_load() {
-    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../test/fixtures/released");
+    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../test/fixtures/released/0.1.0");
     for (node, dirty_parts) in [("n1", 256), ("n2", 0)] {
         let file = fs::read(released.join(node).join("vda.marks")).expect("read the fixture");
         let (page, bits) = file.split_first_chunk().expect("header page");
