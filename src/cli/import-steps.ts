@@ -64,6 +64,9 @@ function lockAdviceFor({ source, read_only }: Disk): string[] {
 function leaveLibvirt({ name }: Vm, hadTpm: boolean): string[] {
   return [
     'Shut the VM down, and delete its VirtualDomain resource if it has one.',
+    ...(hadTpm
+      ? ['Wait until the VM is off. Otherwise libvirt deletes the TPM state despite --keep-tpm.']
+      : []),
     'Undefine the libvirt domain on every node that has it, so that libvirt cannot start a second copy:',
     `  virsh undefine --keep-nvram${hadTpm ? ' --keep-tpm' : ''} ${shellWord(name)}`,
   ];
