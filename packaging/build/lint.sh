@@ -1,12 +1,27 @@
 #!/usr/bin/env bash
 # Runs all static checks for TypeScript, Rust and shell, then lists those that failed.
+# usage: lint.sh [--only CHECK | --skip CHECK]
 set -uo pipefail
 cd "$(dirname "$0")/../.." || exit 1
 
+only='' skip=''
+case $#:${1:-} in
+  0:) ;;
+  2:--only) only=$2 ;;
+  2:--skip) skip=$2 ;;
+  *)
+    echo "usage: npm run lint [-- --only CHECK | --skip CHECK]" >&2
+    exit 2
+    ;;
+esac
+
+names=()
 failed=()
 check() {
   local name=$1
   shift
+  names+=("$name")
+  [[ $name == "${only:-$name}" && $name != "$skip" ]] || return 0
   echo "== $name"
   "$@" || failed+=("$name")
 }
@@ -38,6 +53,10 @@ check clippy in_native cargo clippy --locked --workspace --all-targets -- -D war
 check clippy-fuzz in_fuzz cargo clippy --locked --all-targets --target-dir ../target -- -D warnings
 check shellcheck shell_check
 
+if [[ -n $only$skip && " ${names[*]} " != *" $only$skip "* ]]; then
+  echo "unknown check \"$only$skip\"; choose from: ${names[*]}" >&2
+  exit 2
+fi
 if ((${#failed[@]})); then
   echo "lint failed: ${failed[*]}" >&2
   exit 1

@@ -61,16 +61,19 @@ async function runner(...args: string[]) {
 
 test('npm test runs only the default suite, and fails on a skip without a reason', async () => {
   const { exitCode, total, calls } = await runner('run', 'test');
-  expect([exitCode, total]).toEqual([1, '8 passed, 2 failed']);
+  expect([exitCode, total]).toEqual([1, '7 passed, 2 failed']);
   expect(calls).toContain('--lib -- simulation::\n');
   expect(calls).toContain('--lib --test added -- --skip simulation::\n');
-  expect(calls).toContain('--no-fail-fast --test disk_model -- --skip deep::\n');
+  expect(calls).toContain('lint -- --skip clippy-fuzz\n');
+  expect(calls).toContain('--lib --test added --test qemu --no-run\n');
+  expect(calls).not.toContain('disk_model');
   expect(calls).toContain('--exact failover::a\n');
   expect(calls).toContain('.json test/scenarios/default/fencing.test.ts\n');
 });
 
 test('test:fast accepts and lists a skip without a reason', async () => {
-  const { exitCode, total, stdout } = await runner('run', 'test-fast');
+  const { exitCode, total, stdout, calls } = await runner('run', 'test-fast');
+  expect(calls).toContain('--no-fail-fast --test disk_model -- --skip deep::\n');
   expect([exitCode, total]).toEqual([0, '4 passed, 0 failed, 1 skipped']);
   expect(stdout).toContain('skipped: unit > a > no reason');
 });
@@ -81,7 +84,7 @@ test('a new QEMU module runs in the engine suite', async () => {
   expect(calls).toContain('--exact new_failover::b\n');
 });
 
-test('the models suite also runs the searches that npm test leaves out', async () => {
+test('the models suite also runs the searches that test:fast leaves out', async () => {
   const { calls } = await runner('run', 'test-long', 'models');
   expect(calls).toContain('--no-fail-fast --test disk_model\n');
 });

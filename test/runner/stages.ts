@@ -33,14 +33,17 @@ function testTargets(matches: (binary: string) => boolean): string[] {
     .flatMap((binary) => ['--test', binary]);
 }
 
-async function lint(run: Run): Promise<Count> {
-  const { ok, output } = await run(['npm', 'run', '--silent', 'lint']);
+/** The fuzz crate selects other crate features, so Clippy checks the engine and many dependencies again for it. */
+const FUZZ_LINT = 'clippy-fuzz';
+
+async function lint(run: Run, ...args: string[]): Promise<Count> {
+  const { ok, output } = await run(['npm', 'run', '--silent', 'lint', '--', ...args]);
   return countLint(output, ok);
 }
 
 /** The prefix of the simulator's tests in the engine crate. */
 const SIMULATOR = 'simulation::';
-/** The prefix of the model searches that take too long for `npm test`. */
+/** The prefix of the model searches that take too long for `npm run test:fast`. */
 const DEEP = 'deep::';
 
 async function allSeeds(run: Run): Promise<Count> {
@@ -53,9 +56,13 @@ async function allSeeds(run: Run): Promise<Count> {
 }
 
 const CHECKS: Record<Check, Omit<Stage, 'name'>> = {
-  lint: { lane: 'background', run: lint },
+  lint: { lane: 'background', run: (run) => lint(run, '--skip', FUZZ_LINT) },
+  'fuzz-lint': { lane: 'exclusive', run: (run) => lint(run, '--only', FUZZ_LINT) },
   // One call compiles the test binaries in parallel. The later stages would compile them one after the other.
-  'cargo-build': { lane: 'background', run: (run) => cargo(run, ['--tests', '--no-run']) },
+  'cargo-build': {
+    lane: 'background',
+    run: (run) => cargo(run, ['--lib', ...testTargets((binary) => !isModel(binary)), '--no-run']),
+  },
   simulator: { lane: 'background', run: (run) => cargo(run, ['--lib', '--', SIMULATOR]) },
   models: { lane: 'background', run: (run) => cargo(run, [...testTargets(isModel), '--', '--skip', DEEP]) },
   'all-models': { lane: 'exclusive', run: (run) => cargo(run, testTargets(isModel)) },

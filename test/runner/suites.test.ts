@@ -61,6 +61,7 @@ test('every QEMU test file is compiled', () => {
   expect(modules.filter((module) => !main.includes(`\nmod ${module};`))).toEqual([]);
 });
 
+// The check `models` is the part of `all-models` that `test:fast` runs.
 test('every check runs in exactly one suite', () => {
   const checks = SUITES.flatMap((suite) => suite.checks ?? []);
   expect(checks.sort()).toEqual([
@@ -69,9 +70,9 @@ test('every check runs in exactly one suite', () => {
     'benches',
     'cargo',
     'cargo-build',
+    'fuzz-lint',
     'fuzz-seeds',
     'lint',
-    'models',
     'preload',
     'simulator',
   ]);

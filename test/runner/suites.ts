@@ -20,6 +20,7 @@ export type Image =
 /** A stage that runs as a whole; see stages.ts. */
 export type Check =
   | 'lint'
+  | 'fuzz-lint'
   | 'cargo-build'
   | 'simulator'
   | 'models'
@@ -82,11 +83,11 @@ const scenarios = (suite: string) => `test/scenarios/${suite}/`;
 /** `npm test` */
 export const DEFAULT_SUITE: Suite = {
   name: 'default',
-  description: 'Lint, unit and model tests, and the core guarantees on QEMU and a cluster',
+  description: 'Lint, unit tests, the simulator, and the core guarantees on QEMU and a cluster',
   packages: [...CLUSTER, ...NBD_CLIENTS, 'shellcheck', 'groff-base', 'e2fsprogs'],
   // The compiler and the linters run while the test clusters do.
   memory_mib: 3600,
-  checks: ['lint', 'cargo-build', 'simulator', 'models', 'cargo', 'preload'],
+  checks: ['lint', 'cargo-build', 'simulator', 'cargo', 'preload'],
   qemu: [...modules('output_commit', 'failover', 'role_reversal'), 'disks::replicated_disk_keeps'],
   vitest: ['test/', scenarios('default')],
 };
@@ -175,22 +176,26 @@ export const LONG_SUITES: readonly Suite[] = [
   },
   {
     name: 'models',
-    description: 'The models, with the searches and simulator seeds that take too long for npm test',
+    description: 'The models of the replication, fencing and disk protocols, and 20,000 simulator seeds',
     packages: [],
     checks: ['all-models', 'all-seeds'],
   },
   {
     name: 'agent',
-    description: 'The agent against a mock cluster: start, health checks, reload, validation, commands',
+    description:
+      'The agent against a mock cluster: start, stop, switchover, health checks, reload, validation, commands',
     packages: [...CLUSTER, 'e2fsprogs'],
     vitest: [
       ...agentTests('actions', 'start', 'concurrency', 'choose-endpoints', 'disks', 'log-disk', 'names'),
       ...agentTests('actions', 'reload-agent', 'missed-reload', 'validate-all', 'validate-host'),
       ...agentTests('actions', 'failure-modes', 'live-settings', 'slow-cluster', 'deferred-start'),
-      ...agentTests('actions', 'lifecycle', 'xen-orphans'),
+      ...agentTests('actions', 'lifecycle', 'xen-orphans', 'stop', 'orphans', 'clock', 'nvram'),
+      ...agentTests('state', 'durable-state'),
+      ...agentTests('supervisor/health', 'degraded'),
+      ...agentTests('supervisor/operations', 'switchover'),
       ...agentTests('supervisor/process', 'engine-failure'),
       ...agentTests('actions/offline', 'publish-state'),
-      ...agentTests('actions/monitor', 'deep', 'hanging-disk'),
+      ...agentTests('actions/monitor', 'index', 'deep', 'hanging-disk'),
       ...agentTests(
         'cli',
         'domain-cases',
@@ -321,8 +326,8 @@ export const LONG_SUITES: readonly Suite[] = [
     name: 'tools',
     description: 'The test cluster, the demo, the fuzz targets and the benchmark programs',
     packages: CLUSTER,
-    checks: ['fuzz-seeds', 'benches'],
+    checks: ['fuzz-lint', 'fuzz-seeds', 'benches'],
     qemu: modules('floor'),
-    vitest: ['test/lab/', scenarios('tools')],
+    vitest: ['test/lab/', 'test/bench/', 'test/runner/fuzz.test.ts', scenarios('tools')],
   },
 ];

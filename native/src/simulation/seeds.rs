@@ -12,7 +12,7 @@ use super::tally::Tally;
 use crate::fault::{Fault, INJECTED};
 
 /// The default seed range. The suite `models` runs more.
-const SEEDS: Range<u64> = 0..3_000;
+const SEEDS: Range<u64> = 0..1_000;
 
 /// Runs one seed. An engine panic counts as a violation.
 pub(super) fn run_seed(seed: u64, traced: bool) -> Result<Tally, Violation> {

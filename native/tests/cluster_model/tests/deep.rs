@@ -1,4 +1,4 @@
-//! The longest searches. `npm test` skips this module, and the suite `models` runs it.
+//! The longest searches. `npm run test:fast` skips this module, and the suite `models` runs it.
 
 use stateright::Checker;
 
