@@ -1,10 +1,11 @@
 // Runs the real runner in a small checkout, with mocks of npm, Cargo and Vitest.
-import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { appendFile, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { build } from 'esbuild';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
+import { commitAll } from '../fixtures/git.js';
 import { PROJECT } from '../lab/project.js';
 import { LONG_SUITES } from './suites.js';
 
@@ -15,8 +16,9 @@ const report = {
   success: true,
   testResults: [{ name: 'a', assertionResults }],
 };
-const tool = (script: string) => `#!/bin/sh\necho "$*" >>"$CALLS"\n${script}\n`;
+const tool = (script: string) => `#!/bin/sh\necho "$*" >>"$CALLS"\neval "$HOOK"\n${script}\n`;
 const FILES = {
+  '.gitignore': 'cache\n',
   'package.json': '{}',
   'cache/reports/calls': '',
   'native/tests/disk_model.rs': '',
@@ -34,7 +36,7 @@ const FILES = {
     --outputFile.json=*) echo '${JSON.stringify(report)}' >"\${word#*=}" ;; esac; done`),
 };
 
-async function runner(...args: string[]) {
+async function checkout() {
   const root = await mkdtemp(join(tmpdir(), 'kemari-runner-'));
   onTestFinished(() => rm(root, { recursive: true }));
   for (const [file, text] of Object.entries(FILES)) {
@@ -45,19 +47,31 @@ async function runner(...args: string[]) {
   const outfile = join(root, 'runner.mjs');
   const entryPoints = [join(PROJECT, 'test/runner/main.ts')];
   await build({ entryPoints, outfile, bundle: true, platform: 'node', format: 'esm', packages: 'external' });
-  const env = { PATH: `${root}/bin:/usr/bin:/bin`, CALLS: join(root, 'cache/reports/calls') };
-  const { exitCode, stdout, stderr } = await execa(process.execPath, [outfile, ...args], {
-    env,
-    reject: false,
-  });
-  return {
-    exitCode,
-    stdout,
-    stderr,
-    total: stdout.split('\n').at(-1),
-    calls: await readFile(env.CALLS, 'utf8'),
+  const calls = join(root, 'cache/reports/calls');
+  const run = async (args: readonly string[], variables: Record<string, string> = {}) => {
+    await writeFile(calls, '');
+    const env = {
+      PATH: `${root}/bin:/usr/bin:/bin`,
+      CALLS: calls,
+      KEMARI_BUILT_TREE: undefined,
+      ...variables,
+    };
+    const { exitCode, stdout, stderr } = await execa(process.execPath, [outfile, ...args], {
+      env,
+      reject: false,
+    });
+    return {
+      exitCode,
+      stdout,
+      stderr,
+      total: stdout.split('\n').at(-1),
+      calls: await readFile(calls, 'utf8'),
+    };
   };
+  return { root, run };
 }
+
+const runner = async (...args: string[]) => (await checkout()).run(args);
 
 test('npm test runs only the default suite, and fails on a skip without a reason', async () => {
   const { exitCode, total, calls } = await runner('run', 'test');
@@ -108,4 +122,43 @@ test.for([
 test('the list describes every long suite', async () => {
   const list = (await runner('list')).stdout.replace(/ +/g, ' ');
   for (const { name, description } of LONG_SUITES) expect(list).toContain(`\n${name} ${description}`);
+});
+
+test('an interrupted run keeps its results, and --resume runs only the rest', async () => {
+  const { root, run } = await checkout();
+  const commit = commitAll(root);
+  const suites = ['test-long', 'engine', 'models'];
+  const interrupt = 'case $* in *disk_model*) kill -KILL $PPID ;; esac';
+  expect(await run(['run', ...suites], { HOOK: interrupt })).toMatchObject({ exitCode: undefined });
+  await appendFile(join(root, 'cache/long-results.jsonl'), '\n{"suite":"trunc');
+  const { exitCode, stdout } = await run(['status', ...suites, '--status']);
+  expect(stdout).toMatch(new RegExp(`^engine +passed +1 +0 +0 +${commit} .*\nmodels +not run$`, 'm'));
+  expect(exitCode).toBe(1);
+
+  const resumed = await run(['run', ...suites, '--resume']);
+  expect(resumed).toMatchObject({ exitCode: 0, total: '2 passed, 0 failed' });
+  expect(resumed.stdout).toContain('2 of 2 suites passed');
+  expect(resumed.calls).not.toContain('--test qemu');
+  expect((await run(['needs', ...suites, '--resume'])).stdout).toMatch(/^0\n\n\n\{/);
+  expect((await run(['run', 'test-long', 'engine'])).calls).toContain('--test qemu');
+});
+
+test('a result is not stored if a file changes during the build or the suite', async () => {
+  const { root, run } = await checkout();
+  commitAll(root);
+  const args = ['test-long', 'engine', '--resume'];
+  const built = (await run(['needs', ...args])).stdout.split('\n').at(-1) ?? '';
+  const during_suite = await run(['run', ...args], { HOOK: 'echo edit >>../test/a.test.ts' });
+  const during_build = await run(['run', ...args], { KEMARI_BUILT_TREE: built });
+  for (const { exitCode, stdout, stderr } of [during_suite, during_build]) {
+    expect(stderr).toContain('The result of engine is not stored, because files changed');
+    expect(stdout).toContain('engine  not run');
+    expect(exitCode).toBe(1);
+  }
+});
+
+test('--resume needs a Git checkout', async () => {
+  const { exitCode, stderr } = await runner('needs', 'test-long', '--resume');
+  expect(stderr).toContain('is not a Git checkout');
+  expect(exitCode).toBe(2);
 });

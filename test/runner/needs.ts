@@ -36,6 +36,7 @@ function withGuests(
 }
 
 export function suiteNeeds(suites: readonly Suite[]): Needs {
+  if (suites.length === 0) return { memory_mib: 0, packages: [], targets: [] };
   const hostVm = suites.some((suite) => hostVmKernel(suite) !== undefined) ? [HOST_VM] : [];
   const parts: readonly Part[] = [...suites, ...hostVm];
   return withGuests(

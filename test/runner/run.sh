@@ -30,13 +30,16 @@ step "npm packages" cache/logs/npm.log bash "$here/build.sh" modules
 
 case "$script $* " in
 test-long*" --list "* | test-long*" --help "*) exec node "$here/bundled.mjs" runner list ;;
+test-long*" --status "*) exec node "$here/bundled.mjs" runner status "$script" "$@" ;;
 esac
 needs=$(node "$here/bundled.mjs" runner needs "$script" "$@")
 {
 	read -r memory_mib
 	read -ra packages
 	read -ra targets
+	read -r KEMARI_BUILT_TREE
 } <<<"$needs"
+export KEMARI_BUILT_TREE
 if [ "$script" = fuzz ]; then
 	fuzzed=$(node "$here/fuzz.mjs" check "$@")
 	[ "$fuzzed" != agent ] || targets=()

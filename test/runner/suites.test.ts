@@ -56,6 +56,22 @@ test('every test that runs the bundled agent is named NAME.agent.test.ts', () =>
   expect(misnamed).toEqual([]);
 });
 
+// A change of a Markdown file outdates only the results of suites that ship the manual.
+test('no other long suite names a Markdown file, nor does a helper', () => {
+  const sources = ['test', 'native/src', 'native/tests'].flatMap((folder) =>
+    readdirSync(join(PROJECT, folder), { recursive: true, encoding: 'utf8' })
+      .filter((file) => /\.(?:ts|mjs|rs)$/.test(file))
+      .map((file) => `${folder}/${file}`),
+  );
+  const mayRead = (file: string) => {
+    const suite = file.endsWith('.test.ts') ? suiteOf('vitest', file) : undefined;
+    return suite === DEFAULT_SUITE || suite?.ships_manual === true;
+  };
+  const users = sources.filter((file) => /^(?! *(?:\/\/|\/?\*)).*\.md['"`]/m.test(read(file)));
+  expect(users).toContain('test/docs.test.ts');
+  expect(users.filter((file) => !mayRead(file) && file !== 'test/runner/tree.ts')).toEqual([]);
+});
+
 test('every QEMU test file is compiled', () => {
   const main = read('native/tests/qemu/main.rs');
   expect(modules.filter((module) => !main.includes(`\nmod ${module};`))).toEqual([]);

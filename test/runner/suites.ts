@@ -49,6 +49,8 @@ export interface Suite {
   readonly kvm?: KvmOptions;
   /** Runs the QEMU tests in dom0 of the Xen host VM. */
   readonly xen?: boolean;
+  /** Makes a change of a Markdown file outdate the suite's stored result. */
+  readonly ships_manual?: boolean;
 }
 
 interface KvmOptions {
@@ -306,6 +308,7 @@ export const LONG_SUITES: readonly Suite[] = [
     description: 'The .deb, the .rpm, npm install -g, and builds on Node.js 22 and 24',
     packages: [...CLUSTER, 'dpkg-dev', 'rpm', 'lintian', 'rpmlint', 'git', 'libxen-dev'],
     vitest: [scenarios('packages')],
+    ships_manual: true,
   },
   {
     name: 'upgrade',
