@@ -30,6 +30,11 @@ if [ "$(cat "$output/packages" 2>/dev/null)" != "$packages" ]; then
 fi
 rm -rf "$root"/var/cache/apt/* "$root"/var/lib/apt/lists/* "$root"/usr/share/{doc,man,locale}
 
+# kernel.sh selects the modules.
+if ! cmp --silent "$here/kernel.sh" "$output/kernel.sh"; then
+	rm -rf "$output"/debian-* "$root/usr/lib/modules"
+	cp --remove-destination "$here/kernel.sh" "$output"
+fi
 for kernel in "${!suites[@]}"; do
 	[ -s "$output/$kernel/vmlinuz" ] || add_kernel "$root" "${suites[$kernel]}" "$output/$kernel"
 	build_initrd "$root" "$output/$kernel"

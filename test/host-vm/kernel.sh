@@ -26,7 +26,7 @@ add_kernel() {
 	local work=$output/download
 	download_kernel "$root" "$suite" "$work"
 	dpkg-deb --fsys-tarfile "$work/kernel.deb" |
-		tar -C "$work" -x --exclude='*/kernel/'{sound,drivers/{gpu,iio,infiniband,media,scsi,staging,usb,net/{ethernet,wireless}}}
+		tar -C "$work" -x --exclude='*/kernel/'{sound,drivers/{gpu,iio,infiniband/{hw,ulp},media,scsi,staging,usb,net/{ethernet,wireless}}}
 	version=$(basename "$work"/boot/vmlinuz-*)
 	version=${version#vmlinuz-}
 	mkdir -p "$root/usr/lib/modules"
