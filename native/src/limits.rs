@@ -227,6 +227,8 @@ pub const QMP_READ_BYTES: usize = 16 << 10;
 pub const QMP_LINE_MAX_BYTES: usize = 1 << 20;
 /// Timeout for connecting to the peer and completing the handshake.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Additional time for a connection with `rdma`. If RoCE packets are lost, Linux needs several seconds to fall back to TCP.
+pub const SMC_SETUP_TIMEOUT: Duration = Duration::from_secs(12);
 /// Maximum concurrent handshakes, counted separately for peer addresses and other addresses.
 pub const HANDSHAKES_MAX: usize = 8;
 /// Maximum handshakes per second, counted separately for peer addresses and other addresses. A peer makes four attempts per

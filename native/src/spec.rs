@@ -93,6 +93,9 @@ pub struct Spec {
     pub peers: Vec<Peer>,
     /// The link transport, which must match on both hosts.
     pub transport: TransportChoice,
+    /// Whether the link uses SMC-R where both hosts can.
+    #[serde(default)]
+    pub rdma: bool,
     /// Private directory of this resource (0700).
     pub runtime_dir: PathBuf,
     /// Path of the control socket to bind.
@@ -150,6 +153,9 @@ pub struct Peer {
     pub address: IpAddr,
     /// Its sync port.
     pub port: u16,
+    /// It is known to listen with [`Spec::rdma`]. When this becomes true, the primary replaces a link that uses TCP.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rdma: bool,
 }
 
 impl Peer {
@@ -182,6 +188,9 @@ pub struct LinkSettings {
     pub peers: Vec<Peer>,
     /// See [`Spec::transport`].
     pub transport: TransportChoice,
+    /// See [`Spec::rdma`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rdma: bool,
     /// The key file has new contents, so the link must be established again.
     pub key_replaced: bool,
 }

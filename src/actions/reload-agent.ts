@@ -25,7 +25,7 @@ import { withoutRejected } from './without-rejected.js';
 /** The parameters that a supervisor of release 0.2.0 or earlier reads only at start. */
 const FIXED_IN_OLDER_RELEASES = [
   ...['config', 'disk_mode', 'tracker', 'allow_qemu_commandline', 'allow_unfenced', 'boot_elsewhere'],
-  ...['sync_address', 'migration_network_suffix', 'sync_port', 'transport', 'key'],
+  ...['sync_address', 'migration_network_suffix', 'sync_port', 'transport', 'key', 'rdma'],
   ...['epoch_age', 'epoch_mib', 'hold_mib', 'ack_timeout', 'time_catch_up', 'wake_latency'],
 ] as const;
 

@@ -44,6 +44,9 @@ export async function collectHostEvidence(
   return {
     node,
     kvm_problem: engines.some(({ accel }) => accel === 'kvm') ? null : await kvmProblem(),
+    rdma: overview.vms.flatMap(({ resource, local: { engine } }) =>
+      engine?.rdma ? [{ id: resource, reason: engine.rdma.reason }] : [],
+    ),
     trackers: engines.map(({ tracker, tracker_reason }) => ({ name: tracker, reason: tracker_reason })),
     kernel: release(),
     available_mib: await availableMemoryMib(),

@@ -33,9 +33,11 @@ const endpoint = { address: v.string(), port: v.number() };
 /** The fields that describe the sync link. See `native/src/spec.rs`. */
 export const linkSettings = {
   listen: v.strictObject(endpoint),
-  peers: v.array(v.strictObject({ node: v.string(), ...endpoint })),
+  peers: v.array(v.strictObject({ node: v.string(), ...endpoint, rdma: v.exactOptional(v.boolean()) })),
   transport: v.variant('kind', [
     v.strictObject({ kind: v.literal('tls'), key: v.string() }),
     v.strictObject({ kind: v.literal('plain') }),
   ]),
+  /** The agent sends it only if it is true, because an engine of an earlier release rejects the field. */
+  rdma: v.optional(v.boolean()),
 };

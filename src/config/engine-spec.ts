@@ -164,6 +164,7 @@ export function translate(
     listen: ends.listen,
     peers: [...ends.peers],
     transport: transportOf(values),
+    ...(values.rdma && { rdma: true }),
     runtime_dir: paths.run_dir,
     control_socket: paths.engine_socket,
     supervisor: { arguments: [...supervisor], log: paths.log },

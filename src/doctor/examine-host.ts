@@ -34,6 +34,8 @@ export interface HostEvidence {
   readonly kvm_problem: string | null;
   /** The trackers of the running engines, with the reason for a fallback. */
   readonly trackers: readonly { readonly name: string; readonly reason: string | null }[];
+  /** The connected VMs with rdma=true, each with the reason why its link uses TCP, or null. */
+  readonly rdma?: readonly { readonly id: string; readonly reason: string | null }[];
   readonly kernel: string;
   readonly available_mib: number | undefined;
   /** The bridges on this host, or why they cannot be listed. */
@@ -66,6 +68,7 @@ export function examineHost(host: HostEvidence): readonly Finding[] {
     ...about('bridges', [...examineBridges(host), ...examinePorts(host)]),
     ...about('sync key', examineKeys(host)),
     ...host.links.map((link) => ({ about: `sync link to ${link.peer}`, ...examineLink(link) })),
+    ...(host.rdma ?? []).flatMap(({ id, reason }) => about(`RDMA of ${id}`, [examineRdma(reason)])),
     ...host.vms.flatMap((vm) => about(`domain of ${vm.id}`, examineDomain(vm))),
     ...host.vms.flatMap((vm) => about(`TPM of ${vm.id}`, examineTpm(vm))),
     ...host.vms.flatMap((vm) => about(`secrets of ${vm.id}`, examineSecrets(vm))),
@@ -213,4 +216,12 @@ function examineLibvirt({ id, libvirt, tpm }: HostVm): Result[] {
         : undefine,
     },
   ];
+}
+
+function examineRdma(reason: string | null): Result {
+  if (reason === null) return good('the sync link uses SMC-R');
+  return note(
+    `the sync link uses TCP: ${reason}`,
+    'correct the cause, then set rdma=false and rdma=true again to replace the link',
+  );
 }

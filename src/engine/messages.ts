@@ -76,6 +76,8 @@ export const engineStatus = v.object({
     connections: v.optional(count, 0),
   }),
   transport: v.picklist(['tls', 'plain']),
+  /** Present while a link exists, if rdma=true or the link still uses SMC-R. `reason`: why it uses TCP. */
+  rdma: v.optional(v.object({ active: v.boolean(), reason: v.nullable(v.string()) })),
   accel: v.string(),
   accel_reason: v.nullable(v.string()),
   tracker: v.string(),

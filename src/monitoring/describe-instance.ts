@@ -71,6 +71,11 @@ function engineRows(engine: ReportedEngineStatus, since: number | null | undefin
   rows.push(['generation', `${engine.generation}, epoch ${engine.epoch}`]);
   rows.push(['peer', `${peer.node ?? 'the other node'}, ${peer.connected ? 'connected' : 'not connected'}`]);
   if (engine.transport === 'plain') rows.push(['sync link', 'NOT ENCRYPTED (transport plain)']);
+  if (engine.rdma)
+    rows.push([
+      'rdma',
+      engine.rdma.active ? 'the sync link uses SMC-R' : `the sync link uses TCP: ${engine.rdma.reason ?? ''}`,
+    ]);
   rows.push(['checkpoints', String(engine.checkpoints)]);
   if (pause) rows.push(['pause', `p50 ${pause.p50} us, p99 ${pause.p99} us`]);
   const waits = pausedFor.get(engine.paused_for ?? '');

@@ -81,6 +81,13 @@ attribute kemari-sync-port. The VM keeps that port until the resource is deleted
 neither encrypted nor authenticated. Use "plain" only on an isolated network: anyone with access to that network can
 read and modify the guest.`,
   }),
+  rdma: parameter({
+    kind: flag,
+    fallback: 'false',
+    short: 'Use RDMA for the sync link',
+    long: `If true, the sync link uses SMC-R where both nodes have an RDMA device, and TCP otherwise. "kemari status"
+shows which one is in use, and why. The parameter transport still decides about encryption.`,
+  }),
   key: parameter({
     kind: path('/etc/kemari/sync.key'),
     fallback: '/etc/kemari/sync.key',

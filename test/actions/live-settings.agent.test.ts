@@ -36,6 +36,19 @@ test('a new node enters the fencing decisions and the peer list', async () => {
   expect((await readSpec(host.paths)).peers.map(({ node }) => node)).toEqual(['n2', 'n3']);
 });
 
+test('the engine learns when this node and its peer have applied rdma', async () => {
+  const host = await Host.create({ status: inSync });
+  await host.run('start', LOCAL);
+  expect(await readSpec(host.paths)).not.toHaveProperty('rdma');
+  const changed = { ...LOCAL, OCF_RESKEY_rdma: 'true' };
+  expect(await host.run('reload-agent', changed)).toMatchObject({ code: 0, reason: undefined });
+  expect(await readSpec(host.paths)).toMatchObject({ rdma: true });
+  await runGuestOnPeer(host, { rdma: 'true' });
+  await eventually('the peer entry', async () => (await readSpec(host.paths)).peers[0]?.rdma === true);
+  expect(await host.run('reload-agent', LOCAL)).toMatchObject({ code: 0, reason: undefined });
+  expect(await readSpec(host.paths)).toMatchObject({ rdma: false });
+});
+
 test('a node without a sync address prevents a boot from older disks', async () => {
   const host = await Host.create();
   await host.setAttribute('kemari-vm1-disk', 'n3', '5:n3:clean:stopped');

@@ -41,6 +41,15 @@ test('a well-equipped host passes every check', () => {
   expect(remarks({ trackers: [], kernel: '6.1.0-50' })).toEqual([]);
 });
 
+test.each([
+  [null, 'the sync link uses SMC-R'],
+  ['no device', 'the sync link uses TCP: no device'],
+])('with rdma=true, doctor says what carries the sync link (reason: %s)', (reason, says) => {
+  expect(examineHost({ ...good, rdma: [{ id: 'vm1', reason }] })).toContainEqual(
+    expect.objectContaining({ about: 'RDMA of vm1 on n1', says }),
+  );
+});
+
 test.each<[Partial<HostEvidence>, string, string]>([
   [{ kvm_problem: 'no vmx' }, 'KVM on n1', 'good note'],
   [{ trackers: [{ name: 'compare', reason: 'old kernel' }] }, 'tracker on n1', 'good note'],
@@ -54,6 +63,7 @@ test.each<[Partial<HostEvidence>, string, string]>([
   [{ links: [{ ...link, carries_mtu: false }] }, 'sync link to n2', 'weak'],
   [{ links: [{ ...link, round_trip_ms: 8 }] }, 'sync link to n2', 'good note'],
   [{ links: [{ ...link, round_trip_ms: undefined, carries_mtu: false }] }, 'sync link to n2', 'good note'],
+  [{ rdma: [{ id: 'vm1', reason: 'no device' }] }, 'RDMA of vm1 on n1', 'good note'],
   [{ vms: [{ ...vm, reports_panic: false }] }, 'domain of vm1 on n1', 'good note'],
   [{ vms: [{ ...vm, tpm: { problem: 'no swtpm' } }] }, 'TPM of vm1 on n1', 'bad'],
   [{ vms: [{ ...vm, config_error: 'no file' }] }, 'domain of vm1 on n1', 'bad'],

@@ -34,6 +34,16 @@ test('status shows when output was suspended', () => {
   expect(describeInstance({ ...frozen, frozen_since_ms: null })).toMatch(/primary, frozen$/m);
 });
 
+test('with rdma=true, status shows what carries the sync link', () => {
+  const describe = (rdma: ReportedEngineStatus['rdma']) =>
+    describeInstance({ resource: 'vm1', node: 'n1', engine: { ...primary, rdma } });
+  expect(describe({ active: true, reason: null })).toMatch(/rdma +the sync link uses SMC-R$/m);
+  expect(describe({ active: false, reason: 'no device' })).toMatch(
+    /rdma +the sync link uses TCP: no device$/m,
+  );
+  expect(describe(undefined)).not.toContain('rdma');
+});
+
 test('status omits guest timing on a secondary', () => {
   const text = describeInstance({ resource: 'vm1', node: 'n2', engine: secondary });
   expect(text).toContain('secondary, receiving');

@@ -12,6 +12,7 @@ test('missing and empty parameters use their defaults', () => {
     migration_network_suffix: '',
     sync_port: undefined,
     transport: 'tls',
+    rdma: false,
     key: '/etc/kemari/sync.key',
     sync_mode: 'adaptive',
     commit: 'pipelined',

@@ -131,6 +131,13 @@ export const LONG_SUITES: readonly Suite[] = [
     kvm: { kernel: 'debian-13', repeats: modules('networks::filters', 'networks::ports') },
   },
   {
+    name: 'rdma',
+    description: 'The sync link over SMC-R with Soft-RoCE, in the host VM',
+    packages: [],
+    qemu: modules('rdma::host_vm'),
+    kvm: { kernel: 'debian-13' },
+  },
+  {
     name: 'engine-disks',
     description: "The engine's NBD server, shared and replicated disks, storage back ends",
     packages: [...NBD_CLIENTS, 'nbdkit', 'tgt', 'qemu-block-extra'],

@@ -10,7 +10,7 @@ pub use reply::{DemoteOutcome, ErrorBody, ErrorCode, OkBody, Outcome, Reply};
 pub use request::{BadRequest, Command, PromoteMode, Request};
 pub use status::{
     Accel, CrashKind, EngineInfo, GuestState, PauseParts, PausedFor, Peer, PromotionTimes,
-    Quantiles, Role, State, Status, SyncProgress, Totals, Tracker, Transport,
+    Quantiles, RdmaStatus, Role, State, Status, SyncProgress, Totals, Tracker, Transport,
 };
 
 #[cfg(test)]

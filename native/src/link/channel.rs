@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use super::Transport;
 use super::secure::SecureStream;
+use super::{Transport, rdma};
 use crate::sys::send_queue::unsent_bytes;
 
 /// A connection to the other engine.
@@ -66,6 +66,10 @@ impl Transport for Channel {
 
     fn queued_bytes(&self) -> u32 {
         unsent_bytes(self.socket()).unwrap_or(0)
+    }
+
+    fn rdma_obstacle(&self) -> Option<String> {
+        rdma::obstacle(self.socket())
     }
 }
 

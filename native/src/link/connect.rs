@@ -6,28 +6,35 @@ use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
-use rustix::net::{
-    AddressFamily, SocketFlags, SocketType, bind, connect as begin, socket_with, sockopt,
-};
+use rustix::net::{bind, connect as begin, sockopt};
 
-/// Connects, blocking for at most `timeout`. If `from` is unspecified, the kernel selects the source address.
+use crate::limits::SMC_SETUP_TIMEOUT;
+
+/// Connects, blocking for at most `timeout`, plus [`SMC_SETUP_TIMEOUT`] with `rdma`. If `from` is unspecified, the kernel selects the source address.
 ///
 /// # Errors
 /// Any system call error, or `TimedOut`.
-pub(super) fn connect(from: IpAddr, to: SocketAddr, timeout: Duration) -> io::Result<TcpStream> {
-    let family = match to {
-        SocketAddr::V4(_) => AddressFamily::INET,
-        SocketAddr::V6(_) => AddressFamily::INET6,
-    };
-    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-    let socket = socket_with(family, SocketType::STREAM, flags, None)?;
+pub(super) fn connect(
+    from: IpAddr,
+    to: SocketAddr,
+    rdma: bool,
+    timeout: Duration,
+) -> io::Result<TcpStream> {
+    let socket = super::rdma::socket(to, rdma)?;
     if from.is_ipv4() == to.is_ipv4() {
         bind(&socket, &SocketAddr::new(from, 0))?;
+    }
+    let mut total = timeout;
+    if rdma {
+        // An unreachable peer must still fail after `timeout`, or the kernel's SYN backoff would delay a reconnection.
+        let timeout_ms = u32::try_from(timeout.as_millis()).map_err(io::Error::other)?;
+        sockopt::set_tcp_user_timeout(&socket, timeout_ms)?;
+        total += SMC_SETUP_TIMEOUT;
     }
     match begin(&socket, &to) {
         Ok(()) => {}
         Err(Errno::INPROGRESS) => {
-            let timeout = Timespec::try_from(timeout).map_err(io::Error::other)?;
+            let timeout = Timespec::try_from(total).map_err(io::Error::other)?;
             let mut polled = [PollFd::new(&socket, PollFlags::OUT)];
             if poll(&mut polled, Some(&timeout))? == 0 {
                 return Err(io::ErrorKind::TimedOut.into());
@@ -37,6 +44,11 @@ pub(super) fn connect(from: IpAddr, to: SocketAddr, timeout: Duration) -> io::Re
         Err(error) => return Err(error.into()),
     }
     let socket = TcpStream::from(socket);
+    if rdma {
+        // `SO_ERROR` of an SMC socket reports a refusal, but not an unreachable peer.
+        (socket.peer_addr()).map_err(|_| io::ErrorKind::TimedOut)?;
+        sockopt::set_tcp_user_timeout(&socket, 0)?;
+    }
     socket.set_nonblocking(false)?;
     Ok(socket)
 }

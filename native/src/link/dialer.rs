@@ -120,6 +120,7 @@ impl Dial<Channel> for Dialer {
         let route = Route {
             from: spec.listen.address,
             address: peer.socket_address(),
+            rdma: spec.rdma,
             choice: spec.transport.clone(),
             definitions: Some(self.definitions.clone()),
         };
@@ -143,6 +144,7 @@ pub(super) struct Route {
     /// The local sync address. The peer reserves handshake slots for it.
     pub(super) from: IpAddr,
     pub(super) address: SocketAddr,
+    pub(super) rdma: bool,
     pub(super) choice: TransportChoice,
     /// Answers the secondary's requests for the guest's definition.
     pub(super) definitions: Option<Arc<Registry>>,
@@ -151,7 +153,7 @@ pub(super) struct Route {
 /// Connects and performs the handshake once.
 pub(super) fn dial(route: &Route, hello: &Hello) -> Dialed<Channel> {
     let address = route.address;
-    let socket = connect(route.from, address, HANDSHAKE_TIMEOUT)
+    let socket = connect(route.from, address, route.rdma, HANDSHAKE_TIMEOUT)
         .map_err(|source| DialError::Connect { address, source })?;
     let failed = |source: LinkError| match source {
         LinkError::Refused(refuse) => DialError::Refused { address, refuse },

@@ -16,7 +16,7 @@ use super::blocking::is_timeout;
 use super::handshake::{self, Opened};
 use super::log_limiter::LogLimiter;
 use super::rate_limiter::RateLimiter;
-use super::{Channel, Link, LinkError, Transport, transfer};
+use super::{Channel, Link, LinkError, Transport, rdma, transfer};
 use crate::definition::{Definition, Registry};
 use crate::limits::{ERROR_LOG_INTERVAL, HANDSHAKE_TIMEOUT};
 use crate::report;
@@ -137,17 +137,16 @@ pub struct Listener {
 /// New settings for the listener's thread.
 #[derive(Debug)]
 struct Change {
-    /// `None` keeps the current socket.
+    /// The socket for `address`, if that has changed.
     listener: Option<TcpListener>,
+    address: SocketAddr,
+    rdma: bool,
     peers: Vec<IpAddr>,
     choice: TransportChoice,
 }
 
-fn bind(address: SocketAddr) -> Result<TcpListener, ListenError> {
-    let failed = |source| ListenError::new(address, source);
-    let listener = TcpListener::bind(address).map_err(failed)?;
-    listener.set_nonblocking(true).map_err(failed)?;
-    Ok(listener)
+fn bind(address: SocketAddr, rdma: bool) -> Result<TcpListener, ListenError> {
+    rdma::listen(address, rdma).map_err(|source| ListenError::new(address, source))
 }
 
 /// Fetches a primary's definition in a background thread, one at a time.
@@ -190,7 +189,7 @@ impl Listener {
     pub fn start(spec: &Spec, wake: Wake) -> Result<Self, ListenError> {
         let address = spec.listen.socket_address();
         let failed = |source| ListenError::new(address, source);
-        let listener = bind(address)?;
+        let listener = bind(address, spec.rdma)?;
         let (sender, inbox) = channel();
         let changed = Wake::new().map_err(failed)?;
         let (outbox, callers) = sync_channel(4);
@@ -200,7 +199,9 @@ impl Listener {
             busy: Arc::default(),
         };
         let accept_loop = AcceptLoop {
-            listener,
+            listener: Some(listener),
+            address,
+            rdma: spec.rdma,
             changes: inbox,
             changed: changed.clone(),
             rate_limiter: RateLimiter::new(
@@ -241,12 +242,14 @@ impl Accept<Channel> for Listener {
     fn reconfigure(&mut self, link: &LinkSettings) -> Result<(), ListenError> {
         let address = link.listen.socket_address();
         let listener = (address != self.address)
-            .then(|| bind(address))
+            .then(|| bind(address, link.rdma))
             .transpose()?;
         self.address = address;
         // The thread never exits.
         let _ = self.changes.send(Change {
             listener,
+            address,
+            rdma: link.rdma,
             peers: link.peers.iter().map(|peer| peer.address).collect(),
             choice: link.transport.clone(),
         });
@@ -256,7 +259,10 @@ impl Accept<Channel> for Listener {
 }
 
 struct AcceptLoop {
-    listener: TcpListener,
+    /// `None` after a change of `rdma`, until the new socket listens. Two sockets cannot listen on one address.
+    listener: Option<TcpListener>,
+    address: SocketAddr,
+    rdma: bool,
     changes: Receiver<Change>,
     changed: Wake,
     rate_limiter: RateLimiter,
@@ -272,7 +278,7 @@ impl AcceptLoop {
                 thread::sleep(Duration::from_millis(100));
             }
             self.apply_changes();
-            match self.listener.accept() {
+            match self.accept() {
                 Ok((socket, address)) => self.admit(socket, address),
                 Err(error) if is_timeout(&error) => {}
                 Err(error) => {
@@ -286,19 +292,31 @@ impl AcceptLoop {
     fn apply_changes(&mut self) {
         self.changed.clear();
         for change in self.changes.try_iter() {
-            if let Some(listener) = change.listener {
-                self.listener = listener;
+            if change.listener.is_some() || change.rdma != self.rdma {
+                self.listener = change.listener;
             }
+            (self.address, self.rdma) = (change.address, change.rdma);
             self.rate_limiter = RateLimiter::new(change.peers.into_iter(), Instant::now());
             self.handler.choice = change.choice;
         }
     }
 
+    fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
+        if let Some(listener) = &self.listener {
+            return listener.accept();
+        }
+        let listener = bind(self.address, self.rdma).map_err(io::Error::other)?;
+        self.listener.insert(listener).accept()
+    }
+
     /// Waits for a connection or a change, or until the summary of suppressed errors is due.
     fn wait(&self) -> io::Result<()> {
+        let Some(listener) = &self.listener else {
+            return Ok(());
+        };
         let timeout = Timespec::try_from(ERROR_LOG_INTERVAL).map_err(io::Error::other)?;
         let mut polled = [
-            PollFd::new(&self.listener, PollFlags::IN),
+            PollFd::new(listener, PollFlags::IN),
             PollFd::new(&self.changed, PollFlags::IN),
         ];
         match poll(&mut polled, Some(&timeout)) {

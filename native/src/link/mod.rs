@@ -10,6 +10,7 @@ mod heartbeat;
 mod listener;
 pub(crate) mod log_limiter;
 mod rate_limiter;
+mod rdma;
 pub mod secure;
 mod transfer;
 mod transport;
@@ -146,6 +147,11 @@ pub struct Link<T> {
 type Written = (u64, bool);
 
 impl<T: Transport> Link<T> {
+    /// See [`Transport::rdma_obstacle`].
+    pub fn rdma_obstacle(&self) -> Option<String> {
+        self.transport.rdma_obstacle()
+    }
+
     /// Creates a link from a completed handshake.
     pub fn new(opened: Opened<T>, now: Instant) -> Self {
         let heartbeat = HeartbeatMonitor::new(opened.outgoing.bytes_written(), now);

@@ -19,4 +19,9 @@ pub trait Transport: Read + Write {
     fn queued_bytes(&self) -> u32 {
         0
     }
+
+    /// Why the stream does not use RDMA, or `None` if it does.
+    fn rdma_obstacle(&self) -> Option<String> {
+        Some("this transport has no RDMA".to_owned())
+    }
 }

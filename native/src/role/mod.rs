@@ -273,6 +273,7 @@ impl<P: Ports> Engine<P> {
         }
         self.shared_status.update(|status| {
             status.peer.connected = connected;
+            status.rdma.take_if(|_| !connected);
             status.peer.silent = false;
             status.peer.connections += u64::from(connected);
             if let Some(node) = node {

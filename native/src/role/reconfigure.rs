@@ -5,13 +5,17 @@
 
 use std::cell::Cell;
 
-use super::{Engine, Ports};
-use crate::control::messages::Transport;
+use super::{Engine, PeerLink, Ports};
+use crate::control::messages::{RdmaStatus, Transport};
 use crate::control::{ErrorCode, OkBody, ReplyHandle};
 use crate::guest::RunControl;
 use crate::link::Accept;
 use crate::report;
 use crate::spec::{LinkSettings, Peer, TransportChoice, UserLimits};
+
+/// Why a link uses TCP from the change of `rdma` until its replacement.
+const OLDER_LINK: &str =
+    "the link was established without rdma: wait until the primary has applied rdma=true";
 
 /// Counts the changes of the link settings that need a new connection.
 #[derive(Debug, Default)]
@@ -50,22 +54,36 @@ impl<P: Ports> Engine<P> {
             return reply.error(ErrorCode::BadRequest, message);
         }
         tracing::info!(?link, "link settings changed");
-        let (mut peer, mut is_connected) = (None, false);
+        let (mut peer, mut is_connected, mut uses_rdma) = (None, false, false);
         self.shared_status.update(|status| {
             (peer, is_connected) = (status.peer.node.clone(), status.peer.connected);
+            uses_rdma = status.rdma.as_ref().is_some_and(|rdma| rdma.active);
+            if is_connected && !uses_rdma && link.rdma != self.spec.rdma {
+                status.rdma = link.rdma.then(|| RdmaStatus {
+                    active: false,
+                    reason: Some(OLDER_LINK.to_owned()),
+                });
+            }
         });
         let is_peer = |one: &&Peer| Some(&one.node) == peer.as_ref();
         let new = link.peers.iter().find(is_peer);
-        let has_peer_moved = new.is_some() && new != self.spec.peers.iter().find(is_peer);
+        let old = self.spec.peers.iter().find(is_peer);
+        let has_peer_moved =
+            new.is_some() && new.map(Peer::socket_address) != old.map(Peer::socket_address);
+        // The nodes apply `rdma` in any order, so the peer may have declined SMC on the established link.
+        let has_peer_gained_rdma =
+            new.is_some_and(|peer| peer.rdma) && !old.is_some_and(|peer| peer.rdma);
         if link.key_replaced
             || has_peer_moved
+            || (has_peer_gained_rdma && !uses_rdma)
             || link.listen.address != self.spec.listen.address
             || link.transport != self.spec.transport
+            || link.rdma != self.spec.rdma
         {
             self.link_revisions.configured += 1;
         }
         (self.spec.listen, self.spec.peers) = (link.listen, link.peers);
-        self.spec.transport = link.transport;
+        (self.spec.transport, self.spec.rdma) = (link.transport, link.rdma);
         if !is_connected {
             self.publish_transport();
         }
@@ -78,6 +96,19 @@ impl<P: Ports> Engine<P> {
         if !self.link_revisions.is_link_stale() {
             self.publish_transport();
         }
+    }
+
+    /// Publishes whether a new `link` uses RDMA, if that is configured.
+    pub(super) fn publish_rdma(&self, link: &PeerLink<P>) {
+        let rdma = self.spec.rdma.then(|| {
+            let reason = link.rdma_obstacle();
+            if let Some(reason) = &reason {
+                tracing::warn!("the sync link uses TCP instead of RDMA: {reason}");
+            }
+            let active = reason.is_none();
+            RdmaStatus { active, reason }
+        });
+        self.shared_status.update(|status| status.rdma = rdma);
     }
 
     /// While a link is established, the status shows its transport and not the configured one.

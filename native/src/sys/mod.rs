@@ -17,6 +17,7 @@ pub mod page_cache;
 pub mod pagemap;
 pub mod process;
 pub mod send_queue;
+pub mod smc;
 pub mod userfault;
 pub mod wake_latency;
 pub mod xen;

@@ -41,6 +41,7 @@ mod nvram;
 mod output_commit;
 mod power_off;
 mod qemu_exit;
+mod rdma;
 mod refusals;
 mod reset;
 mod resize;

@@ -65,6 +65,12 @@ const GROUPS: readonly Group[] = [
   scriptGroup('monitor_scripts'),
   scriptGroup('host_scripts'),
   { names: ['key', 'transport'], apply: applyTransport },
+  {
+    names: ['rdma'],
+    async apply({ engine }, { rdma }) {
+      if (rdma !== ((await engine.spec()).rdma ?? false)) await engine.setLink({ rdma });
+    },
+  },
   { names: ADDRESS_NAMES, apply: applyAddresses },
 ];
 

@@ -12,7 +12,10 @@ export function bootsDifferently(resource: string, one: BootSettings, other: Boo
   return differingNames(resource, names, one.values, other.values).length > 0;
 }
 
-/** The nodes that may receive a replica. A running instance is dialed where it listens. */
+/**
+ * The nodes that may receive a replica. A running instance is dialed where it listens. Its entry has `rdma` once both
+ * nodes have applied rdma=true, so that the engine replaces a link that fell back to TCP before that.
+ */
 export function peersToDial(
   resource: string,
   configured: SyncEndpoints['peers'],
@@ -22,7 +25,11 @@ export function peersToDial(
   const peers = configured.flatMap((peer) => {
     const settings = instances.get(peer.node)?.settings;
     if (!settings) return [peer];
-    return bootsDifferently(resource, own, settings) ? [] : [{ node: peer.node, ...settings.listen }];
+    if (bootsDifferently(resource, own, settings)) return [];
+    const rdma = [own, settings].every(
+      ({ values }) => differingNames(resource, ['rdma'], values, {}).length > 0,
+    );
+    return [{ node: peer.node, ...settings.listen, ...(rdma && { rdma }) }];
   });
   // A running instance may still listen on an endpoint that the configuration has given to a stopped node.
   return peers.filter(

@@ -14,7 +14,7 @@ export interface LiveEngineParts {
   readonly log: Logger;
 }
 
-export type LinkSpec = Pick<EngineSpec, 'listen' | 'peers' | 'transport'>;
+export type LinkSpec = Pick<EngineSpec, 'listen' | 'peers' | 'transport' | 'rdma'>;
 
 /** The reason for rejecting a change that a process of an earlier release cannot apply. */
 export function olderReleaseReason(node: string): string {
@@ -46,8 +46,8 @@ export class LiveEngine {
 
   /** @param key_replaced the key file has new contents */
   async setLink(change: Partial<LinkSpec>, key_replaced = false): Promise<void> {
-    const { listen, peers, transport } = { ...(await this.spec()), ...change };
-    const link = { listen, peers, transport, key_replaced };
+    const { listen, peers, transport, rdma } = { ...(await this.spec()), ...change };
+    const link = { listen, peers, transport, ...(rdma && { rdma }), key_replaced };
     await this.#change(change, (engine) => engine.setLink(link), key_replaced);
   }
 

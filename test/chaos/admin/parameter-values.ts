@@ -25,6 +25,7 @@ export const VALUES: Readonly<Record<ParameterName, Values>> = {
   migration_network_suffix: { lasting: [SUFFIX], unusable: ['-missing'] },
   sync_port: { lasting: ['7950', '7951'] },
   transport: { lasting: ['plain'] },
+  rdma: { lasting: ['true'] },
   key: { lasting: [OTHER_KEY], unusable: ['/etc/kemari/missing.key'] },
   sync_mode: { lasting: ['event', 'interval'] },
   commit: { lasting: ['sync'] },

@@ -27,6 +27,25 @@ async function restartSecondary(): Promise<void> {
   await guest.protected();
 }
 
+test('without an RDMA device, rdma=true keeps the replica, and status and doctor report TCP', async () => {
+  const { lab } = guest;
+  const syncs = await engineLogCount(guest, 'starting initial sync');
+  await update('rdma=true');
+  for (const node of lab.nodes) {
+    await until('the reason for TCP', async () => {
+      expect(await runFile(node, 'engine.json')).toMatchObject({ rdma: true, peers: [{ rdma: true }] });
+      for (const command of ['status', 'doctor'])
+        expect((await lab.exec(node, ['kemari', command])).stdout).toMatch(/the sync link uses TCP: .*SMC/);
+    });
+  }
+  await update('rdma=');
+  await until('a status without rdma', async () => {
+    for (const node of lab.nodes) expect(await guest.engine(node)).not.toHaveProperty('rdma');
+  });
+  await guest.protected();
+  expect(await engineLogCount(guest, 'starting initial sync')).toBe(syncs);
+});
+
 test('limits, addresses, port, transport and key change without a new initial sync', async () => {
   const { lab } = guest;
   const traffic = await startTraffic(guest);

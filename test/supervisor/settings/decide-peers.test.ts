@@ -32,6 +32,20 @@ test.each([{ config: '/other.xml' }, { disk_mode: 'replicated' }])(
   },
 );
 
+test.each([
+  ['true', 'yes', true],
+  ['true', 'false', undefined],
+  ['', 'true', undefined],
+])('with rdma=%s here and rdma=%s on the peer, its entry has rdma: %s', (here, there, expected) => {
+  const [peer] = peersToDial(
+    'vm1',
+    configured,
+    { ...own, values: { rdma: here } },
+    n2({ values: { rdma: there } }),
+  );
+  expect(peer).toEqual({ ...configured[0], rdma: expected });
+});
+
 type State = NonNullable<MembershipEvidence['engine']>['state'];
 const engine = (state: State, node: string, connected = true, silent = false) => ({
   state,

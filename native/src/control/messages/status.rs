@@ -84,6 +84,16 @@ pub enum Transport {
     Plain,
 }
 
+/// Whether the sync link uses RDMA.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RdmaStatus {
+    /// SMC-R carries the link.
+    pub active: bool,
+    /// Why TCP carries it instead.
+    pub reason: Option<String>,
+}
+
 /// The QEMU accelerator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -279,6 +289,9 @@ pub struct Status {
     pub peer: Peer,
     /// The transport of the sync link.
     pub transport: Transport,
+    /// Present while a link exists, if `rdma` is set or the link still uses SMC-R.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rdma: Option<RdmaStatus>,
     /// The QEMU accelerator.
     pub accel: Accel,
     /// Why KVM is not in use.
@@ -390,6 +403,7 @@ impl Status {
             encoding: None,
             tuning: setting.tuning,
             qemu_pid: setting.qemu_pid,
+            rdma: None,
             sync_progress: None,
             held_packets: 0,
             held_bytes: 0,

@@ -260,6 +260,7 @@ fn both_ends_set_tcp_nodelay() {
         let route = Route {
             from: address.ip(),
             address,
+            rdma: false,
             choice: choice.clone(),
             definitions: None,
         };

@@ -107,6 +107,7 @@ impl<P: Ports> Secondary<P> {
                     self.assembly
                         .expect(self.replica.generation, self.replica.epoch + 1);
                 }
+                engine.publish_rdma(&link);
                 engine.note_established(engine.link_revisions.configured);
                 engine.publish_peer(true, Some(&hello.node), Some(hello.engine_id));
                 tracing::info!(

@@ -132,6 +132,7 @@ impl Cluster {
             listen: spec.listen,
             peers: spec.peers,
             transport: spec.transport,
+            rdma: spec.rdma,
             key_replaced: true,
         };
         self.order(node, EngineCommand::SetLink { link });

@@ -77,6 +77,12 @@ impl Lab {
 /// Runs `test` in a thread with private network and mount namespaces. The kernel removes its links and mounts even if
 /// the test is killed.
 pub fn in_lab(test: impl FnOnce(&Lab) + Send) {
+    in_lab_with(UnshareFlags::NEWNET | UnshareFlags::NEWNS, test);
+}
+
+/// Like [`in_lab`], with a choice of `namespaces`. Only a test in the host VM may omit the network namespace.
+pub fn in_lab_with(namespaces: UnshareFlags, test: impl FnOnce(&Lab) + Send) {
+    assert!((UnshareFlags::NEWNET | UnshareFlags::NEWNS).contains(namespaces));
     let lab = Lab {
         folder: tempfile::tempdir().expect("a folder for the test"),
     };
@@ -86,7 +92,7 @@ pub fn in_lab(test: impl FnOnce(&Lab) + Send) {
             .name(thread::current().name().unwrap_or_default().to_owned())
             .spawn_scoped(scope, || {
                 // SAFETY: this unshares the thread's network and mount namespaces, not its memory or descriptor table.
-                unsafe { unshare_unsafe(UnshareFlags::NEWNET | UnshareFlags::NEWNS) }
+                unsafe { unshare_unsafe(namespaces) }
                     .expect("namespaces need root: run the tests as root");
                 let private = MountPropagationFlags::PRIVATE | MountPropagationFlags::REC;
                 mount_change("/", private).expect("make mounts private");

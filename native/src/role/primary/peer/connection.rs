@@ -113,6 +113,7 @@ impl<P: Ports> Primary<P> {
         self.peer.dial_errors = LogLimiter::default();
         self.peer.changes_sent = 0;
         self.capture.reset_for_new_link();
+        engine.publish_rdma(&link);
         self.peer.link = Some(link.with_protocol(welcome.protocol));
         self.peer.ack_timeout = AckTimeout::default();
         engine.publish_peer(true, Some(&welcome.node), Some(welcome.engine_id));

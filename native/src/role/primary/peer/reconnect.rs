@@ -104,6 +104,7 @@ mod tests {
             node: format!("n{number}"),
             address: [10, 0, 0, number].into(),
             port: 7900,
+            rdma: false,
         };
         numbers.into_iter().map(peer).collect()
     }
