@@ -14,6 +14,9 @@ pub trait Standby<V, T> {
 
 /// A real or simulated test restore.
 pub trait TestRestore {
+    /// What the log calls this test.
+    const NAME: &str = "test restore";
+
     /// Loads `device_state`, which must match the current RAM. Call this once. RAM must not change until the result is
     /// ready.
     fn load(&mut self, device_state: Vec<u8>);

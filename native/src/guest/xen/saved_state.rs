@@ -124,6 +124,8 @@ impl StateCheck {
 }
 
 impl TestRestore for StateCheck {
+    const NAME: &str = "format check of the device state";
+
     fn load(&mut self, device_state: Vec<u8>) {
         let parsed = SavedState::parse(&device_state, self.pages);
         self.verdict = Some(parsed.map(drop).map_err(|error| error.to_string()));

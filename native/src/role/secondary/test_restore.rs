@@ -134,7 +134,7 @@ impl<P: Ports> Secondary<P> {
         let generation = self.replica.generation;
         match &failure {
             None => {
-                tracing::info!(generation, epoch, "test restore passed");
+                tracing::info!(generation, epoch, "{} passed", P::TestRestore::NAME);
                 self.test_restore = TestRestoreStage::Passed;
             }
             Some(why) => {

@@ -9,7 +9,7 @@
 use std::time::{Duration, Instant};
 
 use crate::checkpoint::{Part, Stopwatch};
-use crate::guest::{AfterSave, Devices, GuestError};
+use crate::guest::{AfterSave, Devices, GuestError, TestRestore};
 use crate::limits::TEST_RESTORE_TIMEOUT;
 use crate::link::LinkError;
 use crate::report;
@@ -101,7 +101,8 @@ impl<P: Ports> Primary<P> {
             initial_sync.test_restore = TestRestoreStage::Running {
                 since: engine.now(),
             };
-            tracing::info!(generation, "requested a test restore on the secondary");
+            let test = P::TestRestore::NAME;
+            tracing::info!(generation, "requested a {test} on the secondary");
         }
         self.flush_link(engine);
         Ok(())
