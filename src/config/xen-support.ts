@@ -50,5 +50,9 @@ export async function missingInXenHost(vm: Vm): Promise<string[]> {
     problems.push(`<emulator> ${qemu} lacks Xen support: install qemu-system-xen, then run kemari import`);
   else if (!(await qemuChoices(qemu, '-machine')).includes(vm.machine))
     problems.push(`unknown machine type '${vm.machine}': choose a pc-i440fx type from ${qemu} -machine help`);
+  else if (vm.xen?.pv_devices === true && !(await qemuChoices(qemu, '-device')).includes('xen-net-device'))
+    problems.push(
+      `<emulator> ${qemu} cannot create PV interfaces: install QEMU 8.2 or later, as in Debian 13`,
+    );
   return problems;
 }

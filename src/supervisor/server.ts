@@ -6,7 +6,7 @@ import { AgentError, messageOf, quote, toAgentError } from '../common/error.js';
 import { lineSplitter } from '../common/line-channel.js';
 import { parseLine } from '../common/message.js';
 import { supervisorRequest, type SupervisorRequest } from './client/protocol.js';
-import type { FileSystemFreeze } from './freeze/file-system-freeze.js';
+import { requireFreezable, type FileSystemFreeze } from './freeze/file-system-freeze.js';
 import type { Supervisor } from './supervisor.js';
 
 /** The objects that execute requests. */
@@ -95,6 +95,7 @@ async function perform(
     case 'fencing':
       return { ...(await supervisor.fencing()) };
     case 'freeze':
+      requireFreezable((await supervisor.status()).engine);
       return { count: await fileSystems.freeze() };
     case 'thaw':
       return { was_frozen: await fileSystems.thaw() };

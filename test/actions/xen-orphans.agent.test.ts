@@ -15,6 +15,13 @@ async function stopped(): Promise<{ host: Host; xen: MockXen }> {
   return { host, xen: await MockXen.on(host) };
 }
 
+/** A resource that has run as a Xen guest since the boot. */
+async function stoppedAgain(): Promise<{ host: Host; xen: MockXen }> {
+  const { host, xen } = await stopped();
+  for (const action of ['start', 'stop']) expect(await host.run(action)).toMatchObject({ code: 0 });
+  return { host, xen };
+}
+
 /** A primary whose guest is domain 7. */
 async function running(): Promise<{ host: Host; xen: MockXen }> {
   const { host, xen } = await stopped();
@@ -84,7 +91,7 @@ test.each([
 });
 
 test('a dying domain is gone, but a running one without a name may be the guest', async () => {
-  const { host, xen } = await stopped();
+  const { host, xen } = await stoppedAgain();
   await xen.addDomain(3, OWN, '--p--d');
   await xen.addDomain(4, '(null)', '--p---');
   expect(await host.run('stop')).toMatchObject({ code: 0 });
@@ -93,13 +100,21 @@ test('a dying domain is gone, but a running one without a name may be the guest'
   expect(await xen.domains()).toEqual([3, 4, 5]);
 });
 
-test('a failure of xl fails a probe, unless Xen has not started its services yet', async () => {
-  const { host, xen } = await stopped();
+test('a failure of xl fails the probe of a resource that has run as a Xen guest', async () => {
+  const { host, xen } = await stoppedAgain();
   await xen.write('fails');
   expect(await host.run('monitor')).toMatchObject({ code: 1, reason: containing('cannot init xl context') });
-  await xen.remove('run/xen');
+});
+
+test('a failure of xl does not affect a resource that is not a Xen guest', async () => {
+  const host = await Host.create({});
+  const domain = await readFile(host.config);
+  const xen = await MockXen.on(host);
+  await writeFile(host.config, domain);
+  await xen.write('fails');
   expect(await host.run('monitor')).toMatchObject({ code: 7 });
-  expect(await host.run('stop')).toMatchObject({ code: 0 });
+  for (const action of ['start', 'monitor', 'stop'])
+    expect(await host.run(action)).toMatchObject({ code: 0 });
 });
 
 test('a guest of Xen is not a Xen host', async () => {

@@ -37,6 +37,12 @@ test('a converted xl configuration gets the hardware that xl gives it', () => {
   expect(noticesOf(converted)).toEqual(['xen-pv-drivers', 'no-password', 'video', 'balloon']);
 });
 
+test('a display with a password gets no listener', () => {
+  const locked = converted.replace("<graphics type='vnc'", "$& passwd='example'");
+  expect([machineOf(converted).vnc === null, machineOf(locked).vnc]).toEqual([false, null]);
+  expect(noticesOf(locked)).toEqual(['xen-pv-drivers', 'xen-vnc-password', 'video', 'balloon']);
+});
+
 test('a live dump keeps its PV devices, and each lost setting has a notice', () => {
   const machine = machineOf(live);
   expect(machine).toMatchObject({

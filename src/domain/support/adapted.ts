@@ -279,6 +279,11 @@ export const ADAPTED = {
     xml: "A `<channel>` with `<target type='xen'>`",
     effect: "omitted: for the guest agent, write <channel type='unix'> with type='virtio' in <target>",
   },
+  'xen-vnc-password': {
+    xml: '`<graphics>` with `passwd` in a Xen domain',
+    effect:
+      "nothing listens, because Debian's QEMU for Xen cannot check a VNC password; use kemari console, or remove passwd to let any local user connect",
+  },
   'xen-setting': {
     xml: 'In a Xen domain, `<viridian>`, `<hyperv>`, `<hap>`, CPU pinning, `<memoryBacking>`, other TSC modes, and no `<acpi/>`',
     effect: 'ignored: Kemari does not apply this setting to a Xen domain',

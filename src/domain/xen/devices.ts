@@ -49,6 +49,8 @@ function translate(devices: ElementReader): void {
   omit(devices.children('console').filter(isVirtioConsole), 'extra-console');
   const isOnXenBus = (channel: ElementReader) => channel.child('target')?.attribute('type') === 'xen';
   omit(devices.children('channel').filter(isOnXenBus), 'xen-channel');
+  const hasPassword = (graphics: ElementReader) => graphics.attribute('passwd') !== undefined;
+  omit(devices.children('graphics').filter(hasPassword), 'xen-vnc-password');
   for (const model of devices.children('video').flatMap((video) => video.children('model')))
     if (model.attribute('type') === 'xen') model.substitute('type', 'cirrus');
 }

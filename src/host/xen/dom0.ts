@@ -1,5 +1,4 @@
 // What the files of this host say about Xen. Nothing here starts a process, so a KVM host pays one failed read.
-import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
@@ -26,9 +25,4 @@ export async function isDom0(): Promise<boolean> {
 export async function runningXen(): Promise<string | undefined> {
   if (!(await isDom0())) return undefined;
   return `${await property('version/major')}.${await property('version/minor')}`;
-}
-
-/** Xen's services create this directory at boot, and xl needs it to start an HVM domain. */
-export function hasToolstackStarted(): boolean {
-  return existsSync(xenPath('/run/xen'));
 }

@@ -12,8 +12,11 @@ export async function releaseOfLibrary(path: string): Promise<string | undefined
   return contents === undefined ? undefined : (/libxenctrl(?:\.so\.|-)(\d+\.\d+)/.exec(contents)?.[1] ?? '');
 }
 
-/** The first word of each line that `qemu OPTION help` prints. Empty if QEMU cannot be run. */
-export async function qemuChoices(emulator: string, option: '-accel' | '-machine'): Promise<string[]> {
+/** The names that `qemu OPTION help` lists. Empty if QEMU cannot be run. */
+export async function qemuChoices(
+  emulator: string,
+  option: '-accel' | '-machine' | '-device',
+): Promise<string[]> {
   const { failed, stdout } = await execa(emulator, [option, 'help'], {
     reject: false,
     stdin: 'ignore',
@@ -21,5 +24,5 @@ export async function qemuChoices(emulator: string, option: '-accel' | '-machine
     killSignal: 'SIGKILL',
     maxBuffer: limits.host_probe_bytes,
   });
-  return failed ? [] : (stdout.match(/^\S+/gm) ?? []);
+  return failed ? [] : (stdout.match(option === '-device' ? /(?<=^name ")[^"]+/gm : /^\S+/gm) ?? []);
 }

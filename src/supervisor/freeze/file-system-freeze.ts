@@ -2,6 +2,7 @@ import type { Logger } from 'pino';
 import { monotonic } from '../../common/clock.js';
 import { AgentError, messageOf } from '../../common/error.js';
 import { SerialQueue } from '../../common/serial-queue.js';
+import type { EngineStatus } from '../../engine/messages.js';
 import { GuestAgent } from './guest-agent.js';
 import type { ThawReminder } from './thaw-reminder.js';
 
@@ -21,6 +22,19 @@ export const FREEZE_TIMES: FreezeTimes = {
   lease_ms: 10_000,
   retry_ms: 5000,
 };
+
+/**
+ * Linux cannot suspend a process that waits for a frozen file system. The engine would then take no checkpoint, and would
+ * hold the replies of the guest agent, so that no thaw could follow.
+ * @throws AgentError refused
+ */
+export function requireFreezable(engine: Pick<EngineStatus, 'suspend'> | null | undefined): void {
+  if ((engine?.suspend ?? 'transparent') === 'transparent') return;
+  throw new AgentError(
+    'refused',
+    "a guest with Xen's PV drivers cannot be checkpointed while its file systems are frozen: boot Linux with nopv",
+  );
+}
 
 export interface FreezeParts {
   /** The guest agent socket, or undefined if the domain has no channel. */

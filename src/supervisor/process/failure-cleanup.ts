@@ -6,11 +6,12 @@ import { killAndWait, type ProcessIdentity } from '../../common/process-identity
 import { cleanUpNetwork } from '../../engine/network-cleanup.js';
 import type { ReportEvidence } from '../cluster/decide-report.js';
 import type { EngineSession } from './engine-session.js';
-import type { Launch } from '../../state/launch.js';
+import { readSpec, type Launch } from '../../state/launch.js';
 import type { LocalEngine } from './local-engine.js';
 import { reportEngineFailure } from '../cluster/report-failure.js';
 import { lateWritesError, survivorError } from './survivor-error.js';
 import { destroyXenDomains } from './xen-domains.js';
+import { markAsXenGuest } from './xen-marker.js';
 
 /** Cleans up after an engine failure: kills the remaining processes and Xen domains, and reports the failure to Pacemaker. */
 export class FailureCleanup {
@@ -43,13 +44,16 @@ export class FailureCleanup {
   }
 
   /**
-   * Destroys the Xen domains of an earlier engine that left no record, before a new engine starts.
+   * Destroys the Xen domains of an earlier engine that left no record, and records that the next engine creates one.
    * @throws AgentError survivor
    */
   async beforeStart(): Promise<void> {
     await this.#destroyDomains();
     if (this.domainError) throw this.domainError;
     this.#domains = 'unchecked';
+    // The engine reports an unreadable specification, and creates no domain.
+    const spec = await readSpec(this.#paths).catch(() => undefined);
+    if (spec?.xen) await markAsXenGuest(this.#paths.resource);
   }
 
   /** The failure will be reported once the cluster is idle. */

@@ -3,8 +3,9 @@
 import { AgentError, messageOf } from '../../common/error.js';
 import type { ResourcePaths } from '../../common/paths.js';
 import { xenDomainName } from '../../config/xen-spec.js';
-import { hasToolstackStarted, isDom0 } from '../../host/xen/dom0.js';
+import { isDom0 } from '../../host/xen/dom0.js';
 import { destroyDomain, listDomains, type XenDomain } from '../../host/xen/xl.js';
+import { wasXenGuest } from './xen-marker.js';
 
 /** Returns this node's name in the cluster, or undefined if that is unknown. */
 export type NodeLookup = () => Promise<string | undefined> | string | undefined;
@@ -15,7 +16,7 @@ function unprovenError(resource: string, why: string): AgentError {
 
 /**
  * The ids of the instance's domains that Xen could still run. Outside dom0, there are none.
- * @throws AgentError survivor: the domains cannot be listed
+ * @throws AgentError survivor: the instance may have a domain, and the domains cannot be listed
  */
 export async function findXenDomains({ resource }: ResourcePaths, node: NodeLookup): Promise<number[]> {
   if (!(await isDom0())) return [];
@@ -23,12 +24,13 @@ export async function findXenDomains({ resource }: ResourcePaths, node: NodeLook
   try {
     domains = await listDomains();
   } catch (error) {
-    // Pacemaker may probe before Xen's services have started.
-    if (!hasToolstackStarted()) return [];
+    // The resource may not be a Xen guest, or Pacemaker may probe it before Xen's services have started.
+    if (!wasXenGuest(resource)) return [];
     throw unprovenError(resource, messageOf(error));
   }
   const nameless = domains.find(({ id, name, state }) => id !== 0 && !name && state === 'running');
-  if (nameless) throw unprovenError(resource, `xenstore has lost the name of domain ${nameless.id}`);
+  if (nameless && wasXenGuest(resource))
+    throw unprovenError(resource, `xenstore has lost the name of domain ${nameless.id}`);
   const prefix = xenDomainName(resource, '');
   const found = domains.filter(({ name, state }) => state !== 'dying' && name?.startsWith(prefix));
   // Several nodes can share one hypervisor. If this node's name is unknown, every match counts.

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { FileSystemFreeze } from '../../../src/supervisor/freeze/file-system-freeze.js';
+import { FileSystemFreeze, requireFreezable } from '../../../src/supervisor/freeze/file-system-freeze.js';
 
 const WAIT = { timeout: 60_000 };
 
@@ -105,4 +105,11 @@ test('a freeze by another program is left alone', async () => {
   freeze.tick(true);
   await expect(freeze.freeze()).rejects.toThrow(/another program/);
   expect([await freeze.thaw(), world.frozen]).toEqual([false, true]);
+});
+
+test.each(['cooperative', 'unavailable'])('a Xen guest whose suspend is %s is not frozen', (suspend) => {
+  expect(() => {
+    requireFreezable({ suspend });
+  }).toThrow('boot Linux with nopv');
+  for (const engine of [{}, { suspend: 'transparent' }]) requireFreezable(engine);
 });
