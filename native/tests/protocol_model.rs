@@ -3,6 +3,8 @@
 //! A two-page guest writes RAM and sends packets. Checkpoints travel frame by frame over connections that can fail at any
 //! point. Finally the secondary is promoted. Removing any guard must produce a counterexample.
 
+#[path = "protocol_model/compare.rs"]
+mod compare;
 #[path = "protocol_model/mod.rs"]
 mod model;
 #[path = "common/search.rs"]
