@@ -84,6 +84,26 @@ pub(crate) enum Fault {
     ReplaceBeforeCheckpoint,
     /// Use a connection whose handshake described the drives before a change.
     KeepStaleHandshake,
+    /// Match a candidate whose bytes differ from the follower's.
+    MatchDifferentBytes,
+    /// Offer candidates after a flush under `flush=strict`.
+    MatchAfterFlush,
+    /// Compare with output that the follower sent before its rollback.
+    KeepFollowerOutput,
+    /// Do not restore the pages that the follower has changed.
+    SkipFollowerPages,
+    /// Do not restore the pages that a checkpoint has changed by deltas.
+    SkipCheckpointPages,
+    /// Run the follower before the disk replicas have its checkpoint.
+    FollowBeforeStored,
+    /// Roll the follower back although no checkpoint covers its matches.
+    RestoreWhileAhead,
+    /// Promote the replica although output has matched since its checkpoint.
+    PromoteCheckpointWhileAhead,
+    /// Promote the replica if the follower has failed after a match.
+    PromoteWithoutFollower,
+    /// Promote the follower although a later checkpoint exists.
+    StayAhead,
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ pub mod alive;
 pub mod backup;
 pub mod checkpoint;
 pub mod clock;
+pub mod compare;
 pub mod console;
 pub mod control;
 pub mod definition;

@@ -4,6 +4,7 @@
 
 mod bridge;
 mod changes;
+mod compare;
 mod control;
 mod definition;
 mod frames;
@@ -52,7 +53,7 @@ macro_rules! target {
 }
 
 /// All fuzz targets.
-pub const TARGETS: [Target; 18] = [
+pub const TARGETS: [Target; 19] = [
     target!("frames", frames),
     target!("primary", primary),
     target!("link", link),
@@ -71,6 +72,7 @@ pub const TARGETS: [Target; 18] = [
     target!("tables", tables),
     target!("bridge", bridge),
     target!("strays", ingress_buffer),
+    target!("compare", compare),
 ];
 
 #[cfg(test)]

@@ -32,6 +32,7 @@ const LAYERS: &[&[&str]] = &[
     &[
         "checkpoint::policy",
         "checkpoint::tuning",
+        "compare",
         "definition",
         "spec",
     ],
