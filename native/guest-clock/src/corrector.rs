@@ -62,6 +62,13 @@ impl ClockCorrector {
         self.catch_up_max_ns = catch_up_max_ns;
     }
 
+    /// Makes the next start continue a loaded state whose clocks stopped at `stop_ns`.
+    pub fn reload(&mut self, stop_ns: u64, now: Timestamp) {
+        if matches!(self.guest, Guest::Stopped(_)) {
+            self.guest = Guest::Stopped(self.timestamp_at(stop_ns, now));
+        }
+    }
+
     /// Handles a TSC read by QEMU's main thread, at time `now` and instruction address `site`. For a guest that has not run
     /// in this process, `initial_stop_ns` is when its clocks stopped. It is `None` until the engine prepares the first start.
     ///

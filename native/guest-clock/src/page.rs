@@ -24,6 +24,8 @@ pub struct Page {
     offloads: [AtomicU32; INTERFACES],
     cached_vcpus: AtomicU32,
     vcpus_held: AtomicU32,
+    reloads: AtomicU64,
+    started_reloads: AtomicU64,
 }
 
 impl Page {
@@ -47,6 +49,21 @@ impl Page {
         Some(self.initial_stop_ns.load(Ordering::Acquire)).filter(|&ns| ns != 0)
     }
 
+    /// Records that QEMU is about to load another state, which stopped at [`Page::initial_stop_ns`].
+    pub fn note_reload(&self) {
+        self.reloads.fetch_add(1, Ordering::AcqRel);
+    }
+
+    /// Returns the number of calls of [`Page::note_reload`].
+    pub fn reloads(&self) -> u64 {
+        self.reloads.load(Ordering::Acquire)
+    }
+
+    /// Whether the guest has not run since [`Page::note_reload`].
+    pub fn is_reloading(&self) -> bool {
+        self.started_reloads.load(Ordering::Acquire) != self.reloads()
+    }
+
     /// Records that the guest stopped at `ns`. Called in QEMU.
     pub fn note_stop(&self, ns: u64) {
         self.stopped_since_ns.store(ns.max(1), Ordering::Release);
@@ -55,6 +72,7 @@ impl Page {
     /// Records a resume after a pause of `paused_ns`, of which the guest's clocks lose `lost_ns`. Called in QEMU.
     pub fn note_start(&self, paused_ns: u64, lost_ns: u64) {
         self.stopped_since_ns.store(0, Ordering::Release);
+        (self.started_reloads).store(self.reloads(), Ordering::Release);
         self.paused_ns.fetch_add(paused_ns, Ordering::AcqRel);
         self.lost_ns.fetch_add(lost_ns, Ordering::AcqRel);
     }

@@ -120,6 +120,9 @@ pub(crate) fn read(site: usize, ticks: u64) -> u64 {
     };
     let reading = STATE.with(|state| {
         state.corrector.set_catch_up_max_ns(page.catch_up_max_ns());
+        if let Some(stop_ns) = page.initial_stop_ns().filter(|_| page.is_reloading()) {
+            state.corrector.reload(stop_ns, now);
+        }
         let reading = state.corrector.read(site, now, page.initial_stop_ns())?;
         let timestamp = match reading {
             Reading::Stopped(timestamp) | Reading::Started { timestamp, .. } => timestamp,

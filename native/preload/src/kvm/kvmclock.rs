@@ -30,6 +30,8 @@ struct Timeline {
     offset_ns: u64,
     /// The lost time that kvmclock already reflects.
     lost_ns: u64,
+    /// The number of reloads before this timeline began.
+    reloads: u64,
 }
 
 /// `None` until the guest runs in this process.
@@ -58,6 +60,8 @@ fn correct(timeline: &mut Option<Timeline>, stopped_ns: u64) -> Option<u64> {
     };
     // QEMU restarts its own clocks first, so this includes the pause that ends now.
     let lost_ns = page.lost_ns();
+    let reloads = page.reloads();
+    timeline.take_if(|timeline| timeline.reloads != reloads);
     match timeline {
         Some(timeline) if timeline.lost_ns == lost_ns => None,
         Some(timeline) => {
@@ -72,7 +76,11 @@ fn correct(timeline: &mut Option<Timeline>, stopped_ns: u64) -> Option<u64> {
             });
             let clock_ns = stopped_ns.saturating_add(paused_ns);
             let offset_ns = clock_ns.wrapping_add(lost_ns).wrapping_sub(clock::raw_ns());
-            *timeline = Some(Timeline { offset_ns, lost_ns });
+            *timeline = Some(Timeline {
+                offset_ns,
+                lost_ns,
+                reloads,
+            });
             Some(clock_ns)
         }
     }
