@@ -139,6 +139,14 @@ impl Policy {
         }
     }
 
+    /// Records that `count` outputs of the current epoch no longer need a checkpoint.
+    pub fn withdraw_output(&mut self, count: usize) {
+        if let Some(open) = &mut self.open {
+            open.count = (open.count).saturating_sub(u32::try_from(count).unwrap_or(u32::MAX));
+        }
+        self.open.take_if(|open| open.count == 0);
+    }
+
     /// Records a capture and seals the epoch's outputs. The guest was paused at `stopped_at`, and finding the dirty `pages`
     /// took `scan`. Returns the guest's run time in the epoch.
     pub fn captured(&mut self, pages: usize, scan: Duration, stopped_at: Instant) -> Duration {
@@ -234,7 +242,8 @@ impl Policy {
         self.runs.then(|| self.bound_reached())
     }
 
-    fn bound_reached(&self) -> Instant {
+    /// When the epoch reaches a limit, which may be in the past.
+    pub fn bound_reached(&self) -> Instant {
         if self.growth.is_full() {
             self.last_capture
         } else {
@@ -294,7 +303,7 @@ impl Policy {
             (SyncMode::Interval, _) => self.last_capture + self.tuning.interval(),
             (_, None) => at_limit,
             (SyncMode::Event, Some(open)) => open.first,
-            (SyncMode::Adaptive, Some(open)) => self.burst_complete(open),
+            (SyncMode::Adaptive | SyncMode::Compare, Some(open)) => self.burst_complete(open),
         };
         wanted
             .min(at_limit)

@@ -14,6 +14,8 @@ pub enum SyncMode {
     Interval,
     /// Checkpoint on output, but wait for the rest of a burst within the latency budget.
     Adaptive,
+    /// Release output that a second copy of the guest on the secondary has produced too. Otherwise like `Adaptive`.
+    Compare,
 }
 
 /// When the guest resumes after a checkpoint.

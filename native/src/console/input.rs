@@ -5,6 +5,7 @@
 
 use std::io::{self, PipeReader, PipeWriter, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rustix::io::ioctl_fionread;
@@ -15,6 +16,8 @@ pub(crate) struct Input {
     writer: PipeWriter,
     reader: PipeReader,
     is_open: Mutex<bool>,
+    /// The console belongs to a follower.
+    is_muted: AtomicBool,
 }
 
 impl Input {
@@ -26,6 +29,7 @@ impl Input {
             writer,
             reader,
             is_open: Mutex::new(true),
+            is_muted: AtomicBool::new(false),
         };
         Ok((input, qemu_end))
     }
@@ -33,7 +37,7 @@ impl Input {
     /// Writes at most `PIPE_BUF` bytes to the pipe, which must be writable. A closed input drops them.
     pub(super) fn send(&self, bytes: &[u8]) {
         let is_open = self.lock();
-        if *is_open {
+        if *is_open && !self.is_muted() {
             // The write cannot fail, because `reader` stays open.
             let _ = (&self.writer).write_all(bytes);
         }
@@ -51,6 +55,15 @@ impl Input {
 
     pub(crate) fn open(&self) {
         *self.lock() = true;
+    }
+
+    /// While the console is muted, the relay drops its input and its output.
+    pub(crate) fn set_muted(&self, is_muted: bool) {
+        self.is_muted.store(is_muted, Ordering::Release);
+    }
+
+    pub(super) fn is_muted(&self) -> bool {
+        self.is_muted.load(Ordering::Acquire)
     }
 
     fn lock(&self) -> MutexGuard<'_, bool> {

@@ -112,6 +112,7 @@ impl Relay {
         let mut buffer = [0; CHUNK_BYTES];
         let bytes = match self.output.read(&mut buffer) {
             Ok(0) => return false,
+            Ok(_) if self.input.is_muted() => return true,
             Ok(length) => &buffer[..length],
             Err(error) => return error.kind() == ErrorKind::Interrupted,
         };

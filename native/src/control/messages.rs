@@ -1,10 +1,12 @@
 //! Control protocol messages. The golden samples in `test/contract/control` define the format.
 
+mod compare;
 mod event;
 mod reply;
 mod request;
 mod status;
 
+pub use compare::{CompareStatus, FollowerState};
 pub use event::{Event, EventLine};
 pub use reply::{DemoteOutcome, ErrorBody, ErrorCode, OkBody, Outcome, Reply};
 pub use request::{BadRequest, Command, PromoteMode, Request};

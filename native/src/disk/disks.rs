@@ -28,6 +28,7 @@ use super::changes::stamp::Stamp;
 use super::frontend::chip::{self, Chip};
 use super::frontend::chip_image::ChipImage;
 use super::frontend::device::Device;
+use super::frontend::overlay::Overlay;
 use super::frontend::server::serve;
 use super::replication::sending::marked;
 use super::shared::{GuestIoError, Mode, Shared};
@@ -51,6 +52,8 @@ pub struct Disks {
     closed_stamps: Mutex<Vec<Option<Stamp>>>,
     /// Set in a [view](Disks::view): the sizes that it exports.
     view_sizes: Option<Vec<u64>>,
+    /// Set in an [overlaid view](Disks::overlaid_view).
+    overlay: Option<Arc<Overlay>>,
 }
 
 /// A handle for observing the I/O state of the backends.
@@ -111,6 +114,7 @@ impl Disks {
             writeback_thread: Some(writeback_thread),
             replication: Mutex::default(),
             view_sizes: None,
+            overlay: None,
         })
     }
 
@@ -161,6 +165,14 @@ impl Disks {
         chip::load(&self.shared)
     }
 
+    /// Returns a [view](Disks::view) for a follower, and the overlay that receives its writes.
+    pub fn overlaid_view(&self) -> (Self, Arc<Overlay>) {
+        let overlay = Arc::new(Overlay::new(&self.shared));
+        let mut view = self.view(self.sizes());
+        view.overlay = Some(Arc::clone(&overlay));
+        (view, overlay)
+    }
+
     /// Returns a handle for observing the I/O state.
     pub fn work(&self) -> IoState {
         IoState(Arc::clone(&self.shared))
@@ -172,11 +184,13 @@ impl Disks {
     /// If the thread cannot be spawned.
     pub fn serve(&self, number: usize, socket: UnixStream) -> io::Result<()> {
         let (shared, bytes) = (Arc::clone(&self.shared), self.sizes()[number]);
+        let overlay = self.overlay.clone();
         let server = thread::Builder::new().name(format!("disk-{number}"));
         server.spawn(move || {
-            let outcome = match Chip::new(&shared, number) {
-                Some(chip) => serve(&socket, &chip),
-                None => serve(&socket, &Device::new(&shared, number).with_size(bytes)),
+            let outcome = match (overlay, Chip::new(&shared, number)) {
+                (Some(overlay), _) => serve(&socket, &overlay.device(number, bytes)),
+                (None, Some(chip)) => serve(&socket, &chip),
+                (None, None) => serve(&socket, &Device::new(&shared, number).with_size(bytes)),
             };
             if let Err(error) = outcome {
                 tracing::warn!(
@@ -349,6 +363,10 @@ impl Storage for Disks {
 
     fn has_buffered_writes(&self) -> bool {
         self.shared.lock().buffer.charged_to_epoch() > 0
+    }
+
+    fn has_buffered_flush(&self) -> bool {
+        self.shared.lock().buffer.load().flushes > 0
     }
 
     fn wants_checkpoint(&self) -> bool {

@@ -26,6 +26,7 @@ pub use changes::chunk_set::ChunkSet;
 pub use changes::record::ChangeRecord;
 pub use disks::{Disks, IoState};
 pub use frontend::chip::Chip;
+pub use frontend::overlay::Overlay;
 pub use frontend::server;
 pub use replication::batch::batch_charge_max;
 pub use replication::bitmap::{Bitmap, BitmapError, Contents, chunk_bytes};

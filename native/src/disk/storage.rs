@@ -136,6 +136,11 @@ pub trait Storage: DiskReplicas {
     /// Whether the current epoch has any buffered write.
     fn has_buffered_writes(&self) -> bool;
 
+    /// Whether the current epoch may contain a flush.
+    fn has_buffered_flush(&self) -> bool {
+        self.has_buffered_writes()
+    }
+
     /// Whether the current epoch has enough buffered writes to need a checkpoint.
     fn wants_checkpoint(&self) -> bool;
 

@@ -18,6 +18,9 @@ pub enum GuestError {
     /// A drive cannot be changed. The guest is unaffected.
     #[error("{0}")]
     Drive(String),
+    /// The follower of compare mode can no longer stand in for the guest.
+    #[error("{0}")]
+    Follower(String),
     /// The host lacks the memory.
     #[error(transparent)]
     Memory(#[from] AllocationError),

@@ -19,7 +19,7 @@ pub use error::GuestError;
 pub use platform::{Launch, Platform};
 pub use stores::marks;
 pub use vm::{
-    AfterSave, Applied, CapturedAt, Devices, Drives, GuestEvent, GuestTime, Memory, Network,
-    ProgressCallback, Ram, Receive, RunControl, RunState, SaveReadiness, Standby, Start, Suspend,
-    TestRestore, Vm,
+    AfterSave, Applied, CapturedAt, Devices, Drives, Follower, GuestEvent, GuestTime, Memory,
+    Network, ProgressCallback, Ram, Receive, RunControl, RunState, SaveReadiness, Standby, Start,
+    StartingFollower, Suspend, TestRestore, Vm,
 };

@@ -5,9 +5,12 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
+use crate::compare::{Reason, Unmatched};
 use crate::disk::Disks;
 use crate::guest::xen::error::XenError;
-use crate::guest::{GuestError, Launch, Standby, Start, TestRestore, Vm, qemu, xen};
+use crate::guest::{
+    GuestError, Launch, Standby, Start, StartingFollower, TestRestore, Vm, qemu, xen,
+};
 use crate::role::{BufferSizes, SecondaryBuffers};
 use crate::spec::Spec;
 use crate::wake::Wake;
@@ -53,6 +56,13 @@ pub trait HostedVm: Vm<Disks = Disks> + Sized + Send + 'static {
         wanted: &Fingerprint,
         measures: BufferSizes,
     ) -> Result<Self::Standby, GuestError>;
+
+    /// Starts a follower of this waiting VM, for compare mode.
+    fn follower(
+        &self,
+        spec: &Spec,
+        wanted: &Fingerprint,
+    ) -> Result<Box<dyn StartingFollower<Self>>, Unmatched>;
 
     /// The descriptors of the VM.
     fn descriptors(&self) -> Descriptors<'_>;
@@ -103,6 +113,14 @@ impl HostedVm for qemu::Guest {
         )
     }
 
+    fn follower(
+        &self,
+        spec: &Spec,
+        wanted: &Fingerprint,
+    ) -> Result<Box<dyn StartingFollower<Self>>, Unmatched> {
+        self.start_follower(spec, wanted)
+    }
+
     fn descriptors(&self) -> Descriptors<'_> {
         Descriptors {
             net: self.net(),
@@ -140,6 +158,15 @@ impl HostedVm for xen::Guest {
         _: BufferSizes,
     ) -> Result<Infallible, GuestError> {
         Err(XenError::SharedRam.into())
+    }
+
+    fn follower(
+        &self,
+        _: &Spec,
+        _: &Fingerprint,
+    ) -> Result<Box<dyn StartingFollower<Self>>, Unmatched> {
+        let detail = "compare mode does not support Xen: set sync_mode=adaptive";
+        Err(Unmatched::because(Reason::Unsupported, detail))
     }
 
     fn descriptors(&self) -> Descriptors<'_> {

@@ -15,9 +15,10 @@ use std::time::Instant;
 
 pub use self::hypervisor::HostedVm;
 use crate::clock::HostClock;
+use crate::compare::Unmatched;
 use crate::definition::Registry;
 use crate::guest::qemu::machine::executable;
-use crate::guest::{GuestError, Launch, Platform, Start};
+use crate::guest::{GuestError, Launch, Platform, Start, StartingFollower};
 use crate::link::{Channel, Dialer, Fetcher, Listener};
 use crate::network;
 use crate::release::{AgentServer, HostDevice};
@@ -109,6 +110,15 @@ impl<G: HostedVm> Ports for Host<G> {
         measures: BufferSizes,
     ) -> Result<G::Standby, GuestError> {
         guest.standby(self.launch_of(spec), wanted, measures)
+    }
+
+    fn start_follower(
+        &self,
+        spec: &Spec,
+        guest: &G,
+        wanted: &Fingerprint,
+    ) -> Result<Box<dyn StartingFollower<G>>, Unmatched> {
+        guest.follower(spec, wanted)
     }
 
     fn adopt_definition(

@@ -101,6 +101,7 @@ impl<G: HostedVm> Runtime for Host<G> {
     fn wait_as_secondary(
         &self,
         guest: &G,
+        follower: Option<BorrowedFd<'_>>,
         link: Option<&PeerLink<Self>>,
         egress: &Egress<HostDevice>,
         timeout: Duration,
@@ -110,8 +111,9 @@ impl<G: HostedVm> Runtime for Host<G> {
             (Some(self.wake.as_fd()), PollFlags::IN),
             (Some(egress.as_fd()), PollFlags::IN),
             (Some(guest.descriptors().exit), PollFlags::IN),
+            (follower, PollFlags::IN),
         ];
-        let [link, commands, inbound, guest_exited] = wait(&self.wake, sources, timeout)?;
+        let [link, commands, inbound, guest_exited, _] = wait(&self.wake, sources, timeout)?;
         if commands {
             self.wake.clear();
         }

@@ -90,6 +90,11 @@ impl OutputBuffer {
         }
     }
 
+    /// The outputs of the current epoch.
+    pub fn open(&self) -> &PacketLog {
+        &self.open
+    }
+
     /// The outputs of all sealed epochs.
     pub fn sealed(&self) -> &PacketLog {
         &self.sealed
@@ -116,6 +121,13 @@ impl OutputBuffer {
         }
         self.sealed.iter().take(count).for_each(release);
         self.sealed.remove_first(count);
+    }
+
+    /// Passes the first `count` packets of the current epoch to `release` and removes them. Only `release/` calls this.
+    pub(crate) fn settle_oldest(&mut self, count: usize, release: impl FnMut(&[u8])) {
+        assert!(self.sealed.is_empty(), "earlier output is still buffered");
+        self.open.iter().take(count).for_each(release);
+        self.open.remove_first(count);
     }
 
     /// Passes all buffered output to `release` and clears it.

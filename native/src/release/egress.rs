@@ -3,7 +3,7 @@
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 
-use super::permit::{Acked, Promoted, Solo};
+use super::permit::{Acked, Matched, Promoted, Solo};
 use crate::output_buffer::{OutputBuffer, PacketLog};
 
 /// A non-blocking packet device: the TAP devices or a simulation. See [`crate::interfaces`] for the packet format.
@@ -71,6 +71,11 @@ impl<D: Device> Egress<D> {
     /// Releases the output of an acknowledged epoch, in order.
     pub fn release_epoch(&mut self, permit: &Acked, hold: &mut OutputBuffer) {
         hold.settle(permit.epoch(), |packet| self.emit(packet));
+    }
+
+    /// Releases the oldest packets of the current epoch, which the follower has produced too.
+    pub fn release_matched(&mut self, permit: &Matched, hold: &mut OutputBuffer) {
+        hold.settle_oldest(permit.packets(), |packet| self.emit(packet));
     }
 
     /// Releases all buffered output on entering solo mode.

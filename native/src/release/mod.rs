@@ -8,4 +8,4 @@ mod permit;
 pub use egress::{Device, Egress};
 pub use guest_agent::AgentServer;
 pub use host_device::HostDevice;
-pub use permit::{Acked, Awaited, PeerOutdated, Promoted, Solo};
+pub use permit::{Acked, Awaited, Matched, PeerOutdated, Promoted, Solo};

@@ -34,6 +34,32 @@ impl Acked {
     }
 }
 
+/// The follower on the secondary has produced the oldest packets of the current epoch too (I1).
+#[derive(Debug, PartialEq, Eq)]
+pub struct Matched {
+    packets: usize,
+}
+
+impl Matched {
+    /// The only constructor: from a frame that reports `packets` of the `offered` ones, for the follower that runs from `base`.
+    pub fn from_frame(
+        header: &Header,
+        packets: usize,
+        base: Awaited,
+        offered: usize,
+    ) -> Option<Self> {
+        let matches = header.kind == FrameKind::Matched
+            && (header.generation, header.epoch) == (base.generation, base.epoch)
+            && (1..=offered).contains(&packets);
+        matches.then_some(Self { packets })
+    }
+
+    /// The number of packets.
+    pub fn packets(&self) -> usize {
+        self.packets
+    }
+}
+
 /// No peer will resume this generation, as shown by an outdate notice or the supervisor's confirmation (I2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PeerOutdated {
@@ -147,6 +173,23 @@ mod tests {
                 "{wrong:?}"
             );
         }
+    }
+
+    #[test]
+    fn only_offered_packets_of_the_current_follower_can_match() {
+        let base = Awaited {
+            generation: 2,
+            epoch: 7,
+        };
+        let permit = |kind, generation, epoch, packets| {
+            Matched::from_frame(&header(kind, generation, epoch), packets, base, 3)
+        };
+        assert!(permit(FrameKind::Matched, 2, 7, 3).is_some());
+        assert_eq!(permit(FrameKind::Matched, 2, 7, 4), None);
+        assert_eq!(permit(FrameKind::Matched, 2, 7, 0), None);
+        assert_eq!(permit(FrameKind::Matched, 2, 6, 1), None);
+        assert_eq!(permit(FrameKind::Matched, 1, 7, 1), None);
+        assert_eq!(permit(FrameKind::Ack, 2, 7, 1), None);
     }
 
     #[test]

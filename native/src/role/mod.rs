@@ -179,9 +179,9 @@ impl<P: Ports> Engine<P> {
             match role_status.role {
                 Role::Secondary => {
                     (status.encoding, status.paused_for, status.crash) = (None, None, None);
-                    status.suspend = None;
+                    (status.suspend, status.compare) = (None, None);
                 }
-                Role::Primary => status.swap_generation = None,
+                Role::Primary => (status.swap_generation, status.follower) = (None, None),
             }
             status.released_packets = self.egress.released();
             status.checkpoints = self.statistics.checkpoints();

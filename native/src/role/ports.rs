@@ -4,7 +4,8 @@ use std::io;
 
 use super::{BufferSizes, SecondaryBuffers};
 use crate::clock::Clock;
-use crate::guest::{GuestError, Standby, Start, TestRestore, Vm};
+use crate::compare::{Reason, Unmatched};
+use crate::guest::{GuestError, Standby, Start, StartingFollower, TestRestore, Vm};
 use crate::link::{Accept, Dial, IncomingPeer, Link, Transport};
 use crate::release::Device;
 use crate::spec::{DriveChange, Machine, Spec};
@@ -69,6 +70,21 @@ pub trait Ports {
         wanted: &Fingerprint,
         measures: BufferSizes,
     ) -> Result<Self::Standby, GuestError>;
+
+    /// Starts a follower of the waiting `guest`, for compare mode. Its fingerprint must match `wanted`. [`Ready::commands`] signals
+    /// completion.
+    ///
+    /// # Errors
+    /// The reason why this guest cannot have a follower.
+    fn start_follower(
+        &self,
+        _: &Spec,
+        _guest: &Self::Vm,
+        _wanted: &Fingerprint,
+    ) -> Result<Box<dyn StartingFollower<Self::Vm>>, Unmatched> {
+        let detail = "compare mode does not support this hypervisor: set sync_mode=adaptive";
+        Err(Unmatched::because(Reason::Unsupported, detail))
+    }
 
     /// Obtains the definition of the guest that `caller` runs, for the next QEMU. `own` describes the current one.
     fn adopt_definition(

@@ -1,5 +1,6 @@
 //! The ports that only the event loops need. `host/` implements them. The simulator calls each role's `step` directly.
 
+use std::os::fd::BorrowedFd;
 use std::time::Duration;
 
 use super::Fatal;
@@ -52,13 +53,14 @@ pub trait Runtime: Ports + Sized + 'static {
         timeout: Duration,
     ) -> Result<Ready, Fatal>;
 
-    /// Waits for an event of a secondary.
+    /// Waits for an event of a secondary, or of its `follower`.
     ///
     /// # Errors
     /// [`Fatal::Poll`].
     fn wait_as_secondary(
         &self,
         guest: &Self::Vm,
+        follower: Option<BorrowedFd<'_>>,
         link: Option<&PeerLink<Self>>,
         egress: &Egress<Self::Device>,
         timeout: Duration,

@@ -108,6 +108,14 @@ pub enum FrameKind {
     DriveChangeCancel = 46,
     /// Primary: the chunks of one disk that have changed since one backup, outside any epoch.
     DiskChanges = 47,
+    /// Primary: asks the secondary to run the follower from the preceding checkpoint.
+    Follow = 50,
+    /// Primary: an outgoing packet of the current epoch, for comparison with the follower's output.
+    Candidate = 51,
+    /// Secondary: the follower's state covers this many further candidates.
+    Matched = 52,
+    /// Secondary: no further candidate of this epoch will match. The payload is the reason, as JSON.
+    Unmatched = 53,
 }
 
 impl FrameKind {
@@ -185,6 +193,10 @@ impl FrameKind {
             45 => Self::DriveChangeCommit,
             46 => Self::DriveChangeCancel,
             47 => Self::DiskChanges,
+            50 => Self::Follow,
+            51 => Self::Candidate,
+            52 => Self::Matched,
+            53 => Self::Unmatched,
             _ => return None,
         })
     }

@@ -51,6 +51,10 @@ const CONTROLS_13: &[ControlKind] = &[
     ControlKind::DriveChangeResult,
     ControlKind::DriveChangeCommit,
     ControlKind::DriveChangeCancel,
+    ControlKind::Follow,
+    ControlKind::Candidate,
+    ControlKind::Matched,
+    ControlKind::Unmatched,
 ];
 
 /// Sizes of the guest's disks, in bytes.

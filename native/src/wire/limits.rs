@@ -6,6 +6,8 @@ pub const FRAME_VERSION: u16 = 11;
 pub const PROTOCOL_MIN: u16 = 11;
 /// The oldest protocol version for a guest with a TPM. An older engine could not run that guest.
 pub const PROTOCOL_TPM: u16 = 13;
+/// The oldest protocol version that has compare mode.
+pub const PROTOCOL_COMPARE: u16 = 13;
 /// The newest protocol version that this engine supports.
 pub const PROTOCOL_MAX: u16 = 13;
 /// Size of a guest page, in bytes.

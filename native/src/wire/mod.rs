@@ -78,8 +78,9 @@
 //! | 10 | `Prepare` carries the new generation |
 //! | 11 | `DiskMarks`, `DiskBegin`, `DiskCopy`, `DiskCopied`, `DiskStored` |
 //! | 12 | version negotiation; only the guest-visible part of the fingerprint must match; `DefinitionRequest`, `Definition`, `BootFileRequest`, `BootFile` (`link/transfer.rs`) |
-//! | 13 | discard entries in `DiskWrites`; `DriveChange`, `DriveChangeResult`, `DriveChangeCommit`, `DriveChangeCancel` (`role/primary/drive_change.rs`); `DiskChanges` (`disk/changes/record.rs`); the machine may have a TPM |
+//! | 13 | discard entries in `DiskWrites`; `DriveChange`, `DriveChangeResult`, `DriveChangeCommit`, `DriveChangeCancel` (`role/primary/drive_change.rs`); `DiskChanges` (`disk/changes/record.rs`); `Follow`, `Candidate`, `Matched`, `Unmatched` (`compare.rs`); the machine may have a TPM |
 
+pub mod compare;
 pub mod compression;
 mod cpu_properties;
 mod cursor;

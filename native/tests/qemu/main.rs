@@ -8,6 +8,7 @@ mod aborted_save;
 mod backup;
 mod buses;
 mod capture_allocation;
+mod compare;
 mod confinement;
 mod convergence;
 mod debian;

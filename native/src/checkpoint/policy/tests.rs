@@ -314,7 +314,7 @@ proptest! {
             if let Some(open) = &policy.open {
                 let latest = match mode {
                     SyncMode::Event => open.first,
-                    SyncMode::Adaptive => open.first + policy.tuning().latency_budget(),
+                    SyncMode::Adaptive | SyncMode::Compare => open.first + policy.tuning().latency_budget(),
                     SyncMode::Interval => policy.last_capture + policy.tuning().interval(),
                 };
                 prop_assert!(due <= latest.max(least));

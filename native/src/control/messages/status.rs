@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::compare::{CompareStatus, FollowerState};
 use crate::checkpoint::{EncodingName, Tuning};
 use crate::guest::Suspend;
 use crate::spec::Drive;
@@ -307,6 +308,12 @@ pub struct Status {
     pub encoding: Option<EncodingName>,
     /// The replication settings.
     pub tuning: Tuning,
+    /// Present on a primary with `sync_mode=compare`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compare: Option<CompareStatus>,
+    /// Present on a secondary that has a follower.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub follower: Option<FollowerState>,
     /// QEMU's process id, if it runs.
     pub qemu_pid: Option<u32>,
     /// Progress of the initial sync, if one is running.
@@ -404,6 +411,8 @@ impl Status {
             tuning: setting.tuning,
             qemu_pid: setting.qemu_pid,
             rdma: None,
+            compare: None,
+            follower: None,
             sync_progress: None,
             held_packets: 0,
             held_bytes: 0,

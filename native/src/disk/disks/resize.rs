@@ -23,6 +23,7 @@ impl Disks {
             replication: Mutex::default(),
             closed_stamps: Mutex::default(),
             view_sizes: Some(sizes),
+            overlay: None,
         }
     }
 

@@ -4,5 +4,6 @@ pub mod chip;
 pub mod chip_image;
 pub mod device;
 mod direct;
+pub mod overlay;
 pub mod server;
 pub mod usage;

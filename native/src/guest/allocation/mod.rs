@@ -39,6 +39,8 @@ pub(super) enum Use {
     ColdStart,
     /// The standby QEMU of a role reversal. This engine runs a guest, so it must not become the OOM victim.
     Standby,
+    /// The follower of compare mode. The replica must survive a failure of this allocation.
+    Follower,
 }
 
 /// A failure to allocate memory.
@@ -84,9 +86,9 @@ pub(super) fn allocate(
     purpose: Use,
     runtime_dir: &Path,
 ) -> Result<MemoryFile, AllocationError> {
-    let _victim = (purpose != Use::Standby).then(OomVictim::volunteer);
+    let _victim = matches!(purpose, Use::Replica | Use::ColdStart).then(OomVictim::volunteer);
     let spare = match purpose {
-        Use::Replica => {
+        Use::Replica | Use::Follower => {
             let bytes = bytes as u64;
             PROCESS_BYTES
                 + (bytes / OVERHEAD_SHARE).min(CACHES_MAX_BYTES + bytes / PAGE_TABLE_SHARE)

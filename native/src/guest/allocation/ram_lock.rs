@@ -3,14 +3,18 @@
 
 use std::io;
 
-use crate::guest::Start;
+use super::Use;
 use crate::sys::memory::MemoryFile;
 use crate::sys::memory_lock::{MemoryLock, has_swap};
 
 /// Locks `ram` if the domain XML requests that, or if it holds a replica on a host with swap. A failure is only logged, because
 /// the guest can run without the lock.
-pub(crate) fn lock(ram: &MemoryFile, how: Start, is_requested: bool) -> Option<MemoryLock> {
-    if !is_requested && (how == Start::Cold || !has_swap()) {
+pub(in crate::guest) fn lock(
+    ram: &MemoryFile,
+    purpose: Use,
+    is_requested: bool,
+) -> Option<MemoryLock> {
+    if !is_requested && (purpose == Use::ColdStart || !has_swap()) {
         return None;
     }
     let lock = MemoryLock::start(ram, report);

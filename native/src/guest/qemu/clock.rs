@@ -36,6 +36,11 @@ impl GuestClock {
         self.page.set_catch_up_max_ns(nanoseconds(max));
     }
 
+    /// The largest step.
+    pub fn catch_up_max(&self) -> Duration {
+        Duration::from_nanos(self.page.catch_up_max_ns())
+    }
+
     /// The page shared with the preload library, which also holds the network offload flags and the vCPU flags.
     pub fn page(&self) -> &Page {
         &self.page
@@ -46,6 +51,13 @@ impl GuestClock {
         let since = monotonic().saturating_sub(captured.at.elapsed());
         self.page.set_initial_stop_ns(nanoseconds(since));
         self.lag_before = captured.lag;
+    }
+
+    /// Like [`Self::load`], for a QEMU that may have run before.
+    pub fn reload(&mut self, captured: CapturedAt) {
+        self.load(captured);
+        self.lag_before = (captured.lag).saturating_sub(Duration::from_nanos(self.page.lost_ns()));
+        self.page.note_reload();
     }
 
     /// Prepares a resume. On a cold start, guest time begins now.

@@ -21,6 +21,11 @@ pub trait Network {
         true
     }
 
+    /// An upper bound of the delivered bytes that the guest has not read, including the queues' overhead for each packet.
+    fn unread_input_bytes(&self) -> usize {
+        0
+    }
+
     /// The receive offloads that the guest's driver accepts on an interface (`TUN_F_*` in `linux/if_tun.h`).
     fn offloads(&self, _interface: usize) -> u32 {
         0

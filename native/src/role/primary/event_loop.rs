@@ -121,6 +121,9 @@ impl<P: Ports> Primary<P> {
         if let Some(due) = self.checkpoint_due() {
             deadline = deadline.min(due);
         }
+        if let Some(due) = self.comparison.deadline() {
+            deadline = deadline.min(due);
+        }
         if let Some(bound) = self.epoch_bound() {
             let age = match bound {
                 EpochBound::Checkpoint if !self.guest.delays_save() => self.policy.full_at(),

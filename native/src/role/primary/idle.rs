@@ -66,7 +66,7 @@ impl<P: Ports> Primary<P> {
             || self.peer.link().is_none()
             || self.guest.disks().has_buffered_writes();
         self.idle.observe(is_active, engine.now());
-        self.policy.set_max_age(self.idle.max_age());
+        (self.policy).set_max_age(self.comparison.max_age(self.idle.max_age()));
     }
 
     /// When the next dirty-page scan is due, or `None` while the guest is paused.

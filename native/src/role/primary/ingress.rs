@@ -79,7 +79,9 @@ impl<P: Ports> Primary<P> {
                 self.guest
                     .deliver(&self.packet[..length])
                     .map_err(Fatal::Network)?;
-                self.mirror(length);
+                if !self.forward_to_follower(engine, length) {
+                    self.mirror(length);
+                }
             }
         }
         self.flush_link(engine);

@@ -11,6 +11,7 @@
 //! ```
 
 mod commands;
+mod compare;
 mod disk_health;
 mod drive_change;
 mod epoch;
@@ -28,6 +29,7 @@ mod switchover;
 
 use std::time::{Duration, Instant};
 
+use self::compare::Comparison;
 use self::disk_health::DiskHealth;
 use self::drive_change::DriveChanges;
 use self::epoch::{Capture, Mode, OutputCommit, PauseTimer};
@@ -68,6 +70,7 @@ pub struct Primary<P: Ports> {
     sync_rejection: Option<String>,
     /// Schedules the checkpoints.
     policy: Policy,
+    comparison: Comparison,
     idle: IdleDetector,
     pause_reasons: PauseReasons,
     pause_timer: PauseTimer,
@@ -145,12 +148,13 @@ impl<P: Ports> Primary<P> {
         self.enforce_freeze_timeout(engine)?;
         self.apply_throttle(engine)?;
         self.advance_initial_sync(engine)?;
+        self.advance_comparison(engine);
         if self.wants_checkpoint(engine) {
             // Mirror the queued inbound packets now. Otherwise they would wait for the end of the pause.
             self.deliver_inputs(engine)?;
         }
         if self.wants_checkpoint(engine) {
-            self.checkpoint(engine)?;
+            self.checkpoint_and_follow(engine)?;
         }
         // Lift the throttle if the initial sync ended in this iteration.
         self.apply_throttle(engine)?;

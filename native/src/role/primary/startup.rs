@@ -1,5 +1,6 @@
 //! Constructs a primary, with or without an existing replica.
 
+use super::compare::Comparison;
 use super::drive_change::DriveChanges;
 use super::idle::IdleDetector;
 use super::pause::PauseReasons;
@@ -8,6 +9,7 @@ use super::{
     PeerReplica, Ports, Primary,
 };
 use crate::checkpoint::{PausedShare, Policy};
+use crate::output_buffer::PacketLog;
 use crate::release::Solo;
 use crate::role::buffers::PrimaryBuffers;
 use crate::role::refusals::Refusals;
@@ -26,6 +28,27 @@ impl<P: Ports> Primary<P> {
     pub fn begin(engine: &Engine<P>, guest: P::Vm, permit: Solo, beginning: PrimaryInit) -> Self {
         let generation = permit.generation();
         let primary = Self::new(engine, guest, generation, Mode::Solo(permit), beginning);
+        engine.publish_peer(false, None, None);
+        primary.publish_status(engine);
+        primary
+    }
+
+    /// Takes over a running follower. Its `unsent` and later output waits until its held disk writes are durable.
+    pub fn begin_with_backlog(
+        engine: &mut Engine<P>,
+        guest: P::Vm,
+        permit: Solo,
+        unsent: &PacketLog,
+        beginning: PrimaryInit,
+    ) -> Self {
+        let generation = permit.generation();
+        let mut primary = Self::new(engine, guest, generation, Mode::Replicated, beginning);
+        for packet in unsent.iter() {
+            if !primary.output.buffer().is_full() {
+                primary.output.push(&mut engine.egress, packet);
+            }
+        }
+        primary.switch_to_solo(engine, permit);
         engine.publish_peer(false, None, None);
         primary.publish_status(engine);
         primary
@@ -89,6 +112,7 @@ impl<P: Ports> Primary<P> {
             initial_sync: None,
             sync_rejection: None,
             policy: Policy::new(engine.tuning, engine.spec.epoch_bounds(), now),
+            comparison: Comparison::default(),
             idle: IdleDetector::of(&engine.spec, now),
             pause_reasons: PauseReasons::default(),
             pause_timer: PauseTimer::default(),

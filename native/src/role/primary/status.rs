@@ -54,6 +54,10 @@ impl<P: Ports> Primary<P> {
         };
         engine.shared_status.update(|status| {
             status.encoding = encoding;
+            status.compare = self
+                .comparison
+                .status(engine.tuning.sync_mode)
+                .filter(|_| role == Role::Primary);
             status.sync_progress = progress;
             status.paused_for = paused_for;
             status.checkpoint_bound = state == State::Protected && self.policy.is_bottleneck();

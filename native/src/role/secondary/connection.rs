@@ -183,6 +183,7 @@ impl<P: Ports> Secondary<P> {
         }
         self.interrupt_role_reversal(&connection.node);
         self.interrupt_drive_change();
+        self.interrupt_follower();
         engine.publish_peer(false, None, None);
         if !connection.sync_rejected && !matches!(why, LinkError::Replaced) {
             engine.report_error(format!(

@@ -14,7 +14,7 @@ impl<P: Ports> Secondary<P> {
     /// Sends the local dirty bitmaps at the start of an initial sync.
     pub(super) fn send_dirty_bitmaps(&mut self) -> Result<(), LinkError> {
         self.copied = Writes::new(self.guest.disks().sizes().len());
-        self.stored_epoch = None;
+        (self.stored_epoch, self.queued_epoch) = (None, None);
         let marks = self.guest.disks().marks();
         if let Some(Connection { link, .. }) = &mut self.link {
             for marked in &marks {
@@ -56,6 +56,7 @@ impl<P: Ports> Secondary<P> {
         }
         if disks.copies() > 0 && (first || !self.replica.writes.is_empty()) {
             disks.queue_epoch(epoch, &self.replica.writes);
+            self.queued_epoch = Some(epoch);
         }
     }
 

@@ -137,6 +137,8 @@ impl<P: Ports> Secondary<P> {
                 state: "this side failed to change the drive",
             });
         }
+        // The follower has the previous drives. The checkpoint that is about to be applied supersedes it.
+        self.following = None;
         (self.fingerprint, self.tracking) = (next.fingerprint, Tracking::Off);
         self.guest
             .set_time_catch_up(engine.spec.time_catch_up_max());

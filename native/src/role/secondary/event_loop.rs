@@ -30,8 +30,9 @@ impl<P: Runtime> Secondary<P> {
 
     fn wait(&self, engine: &Engine<P>) -> Result<Ready, Fatal> {
         let link = self.link.as_ref().map(|connection| &connection.link);
-        let timeout = self.poll_timeout(engine);
-        (engine.ports).wait_as_secondary(&self.guest, link, &engine.egress, timeout)
+        let (follower, follower_timeout) = self.follower_interest();
+        let timeout = (self.poll_timeout(engine)).min(follower_timeout.unwrap_or(Duration::MAX));
+        (engine.ports).wait_as_secondary(&self.guest, follower, link, &engine.egress, timeout)
     }
 
     fn poll_timeout(&self, engine: &Engine<P>) -> Duration {

@@ -7,10 +7,12 @@ use super::super::replica::ReplicaState;
 use super::super::{Engine, Ports};
 use super::Secondary;
 use super::connection::Connection;
+use crate::compare::Reason;
 use crate::disk::{DiskReplicas, Storage};
 use crate::fault::{Fault, is_injected};
 use crate::guest::{Devices, Memory};
 use crate::link::LinkError;
+use crate::wire::compare::decode_count;
 use crate::wire::disk_copies::decode_copies;
 use crate::wire::{ControlKind, FrameKind, Header, Step, disk_writes};
 
@@ -98,7 +100,21 @@ impl<P: Ports> Secondary<P> {
                     self.publish_status(engine);
                 }
             }
-            FrameKind::Input => self.replica.note_input(frame.payload),
+            FrameKind::Input => {
+                self.replica.note_input(frame.payload);
+                if (self.following.as_mut()).is_some_and(|it| !it.push_input(frame.payload)) {
+                    self.send_unmatched(Reason::Overflow.into())?;
+                }
+            }
+            FrameKind::Follow => {
+                let unread_bytes = decode_count(frame.payload);
+                self.follow(engine, &header, unread_bytes)?;
+            }
+            FrameKind::Candidate => {
+                if let Some(following) = &mut self.following {
+                    following.offer(frame.payload);
+                }
+            }
             FrameKind::Heartbeat => {}
             FrameKind::SyncBegin => {
                 // The primary may have entered solo mode with a new generation since the handshake.
@@ -173,6 +189,7 @@ impl<P: Ports> Secondary<P> {
     ) -> Result<(), LinkError> {
         self.assembly.expect(header.generation, header.epoch);
         self.replica.begin(header.generation, primary);
+        self.following = None;
         self.settle_drive_change(engine)?;
         self.receiving_since = engine.now();
         self.prepare_test_restore(engine);
@@ -208,6 +225,9 @@ impl<P: Ports> Secondary<P> {
         let first = !self.replica.is_complete();
         for packet in transaction.packets() {
             engine.egress.observe(packet);
+        }
+        if let Some(following) = &mut self.following {
+            following.supersede(transaction);
         }
         // Keep sending heartbeats while applying a large transaction.
         let meanwhile = || {

@@ -5,6 +5,7 @@ mod connection;
 mod disks;
 mod drive_change;
 mod event_loop;
+mod follower;
 mod frames;
 mod ingress;
 mod machine;
@@ -16,6 +17,7 @@ use std::time::Instant;
 
 use self::connection::Connection;
 use self::drive_change::NextDrive;
+use self::follower::Following;
 use self::role_reversal::{ReplicaHolder, Tracking};
 use self::test_restore::TestRestoreStage;
 use super::buffers::PrimaryBuffers;
@@ -47,6 +49,9 @@ pub struct Secondary<P: Ports> {
     health_checks: Vec<ReplyHandle>,
     /// The last epoch that is durable on the local disk replicas.
     stored_epoch: Option<u64>,
+    /// The last epoch that was queued for them.
+    queued_epoch: Option<u64>,
+    following: Option<Following<P::Vm>>,
     /// The disk resync batch being received.
     copied: Writes,
     next_drive: Option<NextDrive>,
@@ -116,6 +121,8 @@ impl<P: Ports> Secondary<P> {
             refusals: Refusals::default(),
             health_checks: Vec::new(),
             stored_epoch: None,
+            queued_epoch: None,
+            following: None,
             copied: Writes::default(),
             next_drive: None,
             tracking: Tracking::default(),
@@ -184,6 +191,7 @@ impl<P: Ports> Secondary<P> {
         }
         self.answer_health_checks()?;
         self.report_durable(engine)?;
+        self.advance_follower(engine);
         self.advance_tracking(engine);
         self.advance_drive_change(engine);
         self.maintain_link(engine);
@@ -237,6 +245,7 @@ impl<P: Ports> Secondary<P> {
             .replica_holder
             .as_ref()
             .map(|replica_holder| replica_holder.generation);
+        self.publish_follower(engine);
         let half_copies = !self.guest.disks().are_consistent();
         engine.shared_status.update(|status| {
             status.half_copies = half_copies;

@@ -67,10 +67,11 @@ impl<P: Ports> Secondary<P> {
     /// Opens the disks and replays the last epoch's writes, as the first step of a promotion. The disks stay open for a
     /// limited time. On failure, returns the reason and leaves the replica intact.
     pub(super) fn take_over_disks(&mut self, engine: &Engine<P>) -> Option<(ErrorCode, String)> {
-        if self.disks_until.is_some() {
-            return None;
-        }
         self.cut_link(engine);
+        let refusal = self.prepare_follower();
+        if refusal.is_some() || self.disks_until.is_some() {
+            return refusal;
+        }
         let forgotten = is_injected(Fault::ForgetWrites).then(Writes::default);
         let last = forgotten.as_ref().unwrap_or(&self.replica.writes);
         // In a switchover, the former primary would time out during a key derivation.
@@ -168,6 +169,9 @@ impl<P: Ports> Secondary<P> {
         reply: ReplyHandle,
     ) -> Result<Next<P>, Fatal> {
         engine.egress.set_active(true);
+        if self.is_follower_ahead() {
+            return self.promote_follower(engine, generation, reply);
+        }
         if self.replica.ended {
             return Ok(self.promote_powered_off(engine, generation, reply));
         }

@@ -164,6 +164,7 @@ impl<P: Ports> Secondary<P> {
     /// Discards the replica and the result of its test restore.
     pub(super) fn discard_replica(&mut self) {
         self.replica.discard();
+        self.following = None;
         self.cancel_drive_change();
         self.replica_holder = None;
         self.test_restore = TestRestoreStage::Absent;

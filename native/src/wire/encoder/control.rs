@@ -63,6 +63,14 @@ pub enum ControlKind {
     DriveChangeCommit,
     /// See [`FrameKind::DriveChangeCancel`].
     DriveChangeCancel,
+    /// See [`FrameKind::Follow`].
+    Follow,
+    /// See [`FrameKind::Candidate`].
+    Candidate,
+    /// See [`FrameKind::Matched`].
+    Matched,
+    /// See [`FrameKind::Unmatched`].
+    Unmatched,
 }
 
 impl ControlKind {
@@ -97,6 +105,10 @@ impl ControlKind {
             Self::DriveChangeResult => FrameKind::DriveChangeResult,
             Self::DriveChangeCommit => FrameKind::DriveChangeCommit,
             Self::DriveChangeCancel => FrameKind::DriveChangeCancel,
+            Self::Follow => FrameKind::Follow,
+            Self::Candidate => FrameKind::Candidate,
+            Self::Matched => FrameKind::Matched,
+            Self::Unmatched => FrameKind::Unmatched,
         }
     }
 }

@@ -129,6 +129,11 @@ impl Encoder<'_> {
         self.small_frame(kind.frame_kind(), EpochId { generation, epoch }, payload);
     }
 
+    /// Like [`Self::control`], for a frame whose payload is one packet of any size.
+    pub fn packet(&mut self, kind: ControlKind, generation: u64, epoch: u64, packet: &[u8]) {
+        self.small_frame(kind.frame_kind(), EpochId { generation, epoch }, packet);
+    }
+
     /// Encodes initial sync pages, outside any transaction, in as many frames as needed.
     pub fn sync_pages(&mut self, generation: u64, epoch: u64, body: &[u8], runs: &[CapturedRun]) {
         assert!(

@@ -150,7 +150,7 @@ fn not_found() -> QmpError {
 }
 
 /// Runs a command that takes a descriptor. QEMU keeps the last descriptor that it has received, so white space can carry it.
-fn pass(
+pub(super) fn pass(
     monitor: &mut Monitor,
     command: &'static str,
     arguments: &Value,

@@ -11,7 +11,9 @@
 pub(in crate::guest) mod drain_timeout;
 pub(super) mod drives;
 pub(in crate::guest) mod incoming;
+pub(super) mod rollback;
 pub(super) mod run_state;
+mod snapshot_image;
 pub mod state_gate;
 pub(in crate::guest) mod vnc;
 

@@ -2,6 +2,7 @@
 
 mod devices;
 mod drives;
+mod follower;
 mod memory;
 mod network;
 mod replacement;
@@ -151,7 +152,7 @@ impl Guest {
         wake: Wake,
     ) -> Result<Self, GuestError> {
         let how = match purpose {
-            Use::ColdStart => Start::Cold,
+            Use::ColdStart | Use::Follower => Start::Cold,
             Use::Replica | Use::Standby => Start::Incoming,
         };
         let (accel, kind) = (platform.accel.accel, platform.tracker.kind);
@@ -178,7 +179,7 @@ impl Guest {
         drives::check_inserted(machine)?;
         let disks =
             borrowed.map_or_else(|| stores::disks(spec, &platform.marks, wake.clone()), Ok)?;
-        if how == Start::Cold {
+        if purpose == Use::ColdStart {
             // A secondary must not open the disks yet, because the primary may be writing to them.
             disks.open(OtherHolders::Live)?;
         }
@@ -217,7 +218,7 @@ impl Guest {
             disks,
             nvram: None,
             tpm: launched.tpm,
-            _ram_lock: ram_lock::lock(&ram_file, how, machine.host_tuning.locks_memory),
+            _ram_lock: ram_lock::lock(&ram_file, purpose, machine.host_tuning.locks_memory),
             ram_file,
             ram,
             gate,

@@ -7,6 +7,7 @@ use std::os::unix::net::UnixStream;
 use super::Guest;
 use crate::guest::qemu::net_sockets;
 use crate::guest::{GuestError, Network};
+use crate::sys::send_queue;
 
 impl Network for Guest {
     fn receive(&self, into: &mut [u8]) -> io::Result<Option<usize>> {
@@ -19,6 +20,11 @@ impl Network for Guest {
 
     fn has_room(&self) -> bool {
         self.net.has_room()
+    }
+
+    fn unread_input_bytes(&self) -> usize {
+        let unread = |socket| send_queue::unread_bytes(socket).unwrap_or(0) as usize;
+        self.net.iter().map(unread).sum()
     }
 
     fn offloads(&self, interface: usize) -> u32 {

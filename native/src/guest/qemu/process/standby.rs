@@ -85,6 +85,15 @@ impl<T: Send + 'static> StandbyQemu<T> {
             parts: None,
         })
     }
+
+    /// Returns the result of the startup once, or `None` while it is in progress.
+    pub(super) fn try_take(&self) -> Option<Result<(Guest, T), GuestError>> {
+        match self.started.try_recv() {
+            Ok(parts) => Some(parts),
+            Err(TryRecvError::Empty) => None,
+            Err(ended) => Some(Err(call("starting QEMU")(io::Error::other(ended)))),
+        }
+    }
 }
 
 impl<T> Standby<Guest, T> for StandbyQemu<T> {

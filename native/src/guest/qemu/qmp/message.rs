@@ -123,11 +123,12 @@ fn event(
         "WATCHDOG" => Some(GuestEvent::Watchdog),
         "GUEST_PANICKED" => Some(GuestEvent::Panicked),
         "GUEST_CRASHLOADED" => Some(GuestEvent::CrashLoaded),
-        "MIGRATION" => {
+        // The only job is the `snapshot-load` of a follower.
+        "MIGRATION" | "JOB_STATUS_CHANGE" => {
             let payload: Payload<Migration<'_>> = serde_json::from_slice(line)?;
             match &*payload.data.status {
-                "completed" => Some(GuestEvent::Loaded),
-                "failed" => Some(GuestEvent::LoadFailed),
+                "completed" | "concluded" => Some(GuestEvent::Loaded),
+                "failed" | "aborting" => Some(GuestEvent::LoadFailed),
                 _ => None,
             }
         }

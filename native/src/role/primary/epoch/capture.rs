@@ -40,7 +40,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// When the next checkpoint is due, if one can be taken. It is due immediately if it is the final one, if the guest
-    /// is paused or if the disks request it. Otherwise the policy decides.
+    /// is paused or if the disks or the comparison request it. Otherwise the policy decides.
     pub(in crate::role::primary) fn checkpoint_due(&self) -> Option<Instant> {
         let is_last = self.lifecycle.is_halted() || self.is_leaving();
         if !self.is_ready_for_checkpoint()
@@ -48,8 +48,14 @@ impl<P: Ports> Primary<P> {
             || self.guest.delays_save()
         {
             None
-        } else if is_last || self.pause_reasons.any() || self.guest.disks().wants_checkpoint() {
+        } else if is_last
+            || self.pause_reasons.any()
+            || self.guest.disks().wants_checkpoint()
+            || self.comparison.wants_checkpoint()
+        {
             Some(self.policy.last_capture())
+        } else if self.comparison.is_active() {
+            Some(self.policy.bound_reached())
         } else {
             Some(self.policy.due())
         }

@@ -27,7 +27,7 @@ use crate::interfaces::agent_bytes;
 use crate::limits::OVERLAP_OUTPUT_BYTES;
 use crate::link::LinkError;
 use crate::output_buffer::OutputBuffer;
-use crate::release::{Acked, Awaited, Device, Egress, Solo};
+use crate::release::{Acked, Awaited, Device, Egress, Matched, Solo};
 use crate::role::{Engine, Ports};
 use crate::wire::{FrameKind, Header};
 
@@ -151,6 +151,15 @@ impl OutputCommit {
             Mode::Solo(permit) => egress.release_packet(permit, packet),
             Mode::Replicated | Mode::EnteringSolo(_) => self.buffer.push(packet),
             Mode::Parked | Mode::Ended => {}
+        }
+    }
+
+    /// Releases the oldest packets of the current epoch in compare mode.
+    pub fn release_matched<P: Ports>(&mut self, engine: &mut Engine<P>, permit: &Matched) {
+        engine.egress.release_matched(permit, &mut self.buffer);
+        record_output_delay(engine, self.open_since.take());
+        if self.buffer.packets() > 0 {
+            self.note_buffered(engine.now());
         }
     }
 

@@ -15,6 +15,7 @@ use crate::release::PeerOutdated;
 use crate::report;
 use crate::role::primary::initial_sync::InitialSync;
 use crate::role::primary::{Engine, Mode, PeerLink, Ports, Primary};
+use crate::wire::compare::{decode_count, decode_unmatched};
 use crate::wire::disk_copies::decode_marks;
 use crate::wire::{ControlKind, FrameKind, TrialResult, Welcome};
 
@@ -256,6 +257,14 @@ impl<P: Ports> Primary<P> {
         let header = frame.header;
         match header.kind {
             FrameKind::Ack => self.handle_ack(engine, &header)?,
+            FrameKind::Matched => {
+                let count = decode_count(frame.payload);
+                self.handle_matched(engine, &header, count)?;
+            }
+            FrameKind::Unmatched => {
+                let unmatched = decode_unmatched(frame.payload);
+                self.handle_unmatched(engine, &header, unmatched)?;
+            }
             FrameKind::TrialResult => {
                 let result = TrialResult::from_payload(frame.payload)?;
                 self.handle_test_restore_result(engine, &header, result)?;
@@ -359,6 +368,7 @@ impl<P: Ports> Primary<P> {
     pub(in crate::role::primary) fn close_link(&mut self, engine: &Engine<P>) {
         self.peer.link = None;
         self.initial_sync = None;
+        self.comparison.lose_link();
         self.guest.disks().end_sending();
         engine.publish_peer(false, None, None);
     }
