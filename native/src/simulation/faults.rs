@@ -7,6 +7,7 @@ use super::invariant::Invariant::{
     Soundness,
 };
 use super::seeds::first_violation;
+use super::world::FIRST_COMPARE_SEED;
 use crate::fault::Fault;
 
 /// Every fault is detected within these seeds, most within the first few hundred.
@@ -14,7 +15,15 @@ const SEEDS: Range<u64> = 0..60_000;
 
 /// Asserts that `fault` violates one of the `expected` invariants. Another violation in an earlier seed does not count.
 fn assert_detected(fault: Fault, expected: &[Invariant]) {
-    let mut seeds = SEEDS;
+    assert_detected_in(SEEDS, fault, expected);
+}
+
+fn assert_detected_in_compare_mode(fault: Fault, expected: &[Invariant]) {
+    let seeds = FIRST_COMPARE_SEED..FIRST_COMPARE_SEED + SEEDS.end;
+    assert_detected_in(seeds, fault, expected);
+}
+
+fn assert_detected_in(mut seeds: Range<u64>, fault: Fault, expected: &[Invariant]) {
     loop {
         match first_violation(seeds.clone(), Some(fault)) {
             Ok(tally) => panic!("{fault:?} was not detected in seeds {seeds:?}: {tally:?}"),
@@ -232,4 +241,54 @@ fn detects_drive_change_before_its_checkpoint() {
 #[test]
 fn detects_handshake_from_before_a_drive_change() {
     assert_detected(Fault::KeepStaleHandshake, &[AtomicCheckpoint]);
+}
+
+#[test]
+fn compare_detects_match_of_different_bytes() {
+    assert_detected_in_compare_mode(Fault::MatchDifferentBytes, &[OutputCommit]);
+}
+
+#[test]
+fn compare_detects_match_after_a_strict_flush() {
+    assert_detected_in_compare_mode(Fault::MatchAfterFlush, &[Disk]);
+}
+
+#[test]
+fn compare_detects_match_with_output_from_before_a_rollback() {
+    assert_detected_in_compare_mode(Fault::KeepFollowerOutput, &[OutputCommit]);
+}
+
+#[test]
+fn compare_detects_rollback_without_the_followers_pages() {
+    assert_detected_in_compare_mode(Fault::SkipFollowerPages, &[AtomicCheckpoint, NoPageLost]);
+}
+
+#[test]
+fn compare_detects_rollback_without_the_checkpoints_pages() {
+    assert_detected_in_compare_mode(Fault::SkipCheckpointPages, &[AtomicCheckpoint, NoPageLost]);
+}
+
+#[test]
+fn compare_detects_follower_on_outdated_disks() {
+    assert_detected_in_compare_mode(Fault::FollowBeforeStored, &[Disk]);
+}
+
+#[test]
+fn compare_detects_rollback_of_matched_output() {
+    assert_detected_in_compare_mode(Fault::RestoreWhileAhead, &[OutputCommit]);
+}
+
+#[test]
+fn compare_detects_replica_that_lacks_matched_output() {
+    assert_detected_in_compare_mode(Fault::PromoteCheckpointWhileAhead, &[OutputCommit]);
+}
+
+#[test]
+fn compare_detects_promotion_after_loss_of_the_follower() {
+    assert_detected_in_compare_mode(Fault::PromoteWithoutFollower, &[OutputCommit]);
+}
+
+#[test]
+fn compare_detects_follower_that_lacks_a_checkpoint() {
+    assert_detected_in_compare_mode(Fault::StayAhead, &[OutputCommit]);
 }

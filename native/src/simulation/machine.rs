@@ -12,6 +12,9 @@ use super::invariant::Invariant;
 use super::oracle::Capture;
 use super::stamp::{Moment, STAMP_BYTES, Stamp, mix};
 use super::world::World;
+use crate::checkpoint::Flush;
+use crate::compare::test_packets::Tcp;
+use crate::disk::Storage;
 use crate::fault::{Fault, rarely};
 use crate::guest::{GuestEvent, Start};
 use crate::limits::PAGE_BYTES;
@@ -20,7 +23,7 @@ use crate::page_set::PageSet;
 pub(super) use self::copies::DiskCopy;
 pub(super) use self::disks::{Contents, EMPTY_DISKS, SimulatedDisks};
 pub(super) use self::vm::{
-    SimulatedStandby, SimulatedTestRestore, SimulatedVm, medium_after, medium_in,
+    SimulatedStandby, SimulatedStart, SimulatedTestRestore, SimulatedVm, medium_after, medium_in,
 };
 
 /// Capacity of each guest queue, in packets.
@@ -45,6 +48,8 @@ pub(super) struct Machine {
     medium: String,
     dirty: PageSet,
     outputs: VecDeque<Vec<u8>>,
+    /// The sequence number of the next TCP segment.
+    sequence: u32,
     /// Logical time of the last packet that the engine has read.
     taken: u64,
     pub(super) inputs: VecDeque<Vec<u8>>,
@@ -72,9 +77,11 @@ pub(super) struct Machine {
 }
 
 /// Inverse probability of a power-off. Faults that need a power-off make it more likely.
-fn power_off_interval() -> usize {
+fn power_off_interval(world: &World) -> usize {
+    // A follower needs a long-lived guest.
+    let usually = if world.compare.is_some() { 40 } else { 6 };
     rarely(
-        rarely(6, Fault::ResumePoweredOffGuest, 1),
+        rarely(usually, Fault::ResumePoweredOffGuest, 1),
         Fault::SyncPoweredOffGuest,
         1,
     )
@@ -97,6 +104,7 @@ impl Machine {
             medium: world.media[node].borrow().clone(),
             dirty: PageSet::new(world.pages),
             outputs: VecDeque::new(),
+            sequence: u32::MAX - 5000,
             taken: 0,
             inputs: VecDeque::new(),
             guest_events: VecDeque::new(),
@@ -134,7 +142,12 @@ impl Machine {
                 if self.chain.is_multiple_of(5) {
                     self.disks.back_up();
                 }
+                let had_flush = self.disks.has_buffered_flush();
                 self.disks.act(self.chain, &mut self.expected_disks);
+                let is_first_flush = self.disks.has_buffered_flush() && !had_flush;
+                if is_first_flush && world.compare == Some(Flush::Strict) {
+                    world.oracle.borrow_mut().log_strict_flush(self.at);
+                }
             }
             55..=79 => self.send(world),
             80..=98 => {
@@ -144,7 +157,7 @@ impl Machine {
                     self.send(world);
                 }
             }
-            _ if !world.fault_free.get() && world.one_in(power_off_interval()) => {
+            _ if !world.fault_free.get() && world.one_in(power_off_interval(world)) => {
                 world.trace(|| format!("guest {:?} powers itself off", self.at));
                 self.running = false;
                 self.ended = true;
@@ -213,8 +226,17 @@ impl Machine {
             capture: 0,
         };
         world.oracle.borrow_mut().sent(stamp);
+        let mut packet = stamp.encode(bytes);
+        if world.compare.is_some() {
+            if !world.one_in(100) {
+                let length = u32::try_from(packet.len()).expect("a short packet");
+                packet = Tcp::data(self.sequence, &packet).packet();
+                self.sequence = self.sequence.wrapping_add(length);
+            }
+            world.oracle.borrow_mut().log_packet(stamp, &packet);
+        }
         if self.outputs.len() < QUEUE {
-            self.outputs.push_back(stamp.encode(bytes));
+            self.outputs.push_back(packet);
         }
     }
 

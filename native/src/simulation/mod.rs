@@ -11,6 +11,7 @@
 //! ```
 //!
 //! `KEMARI_SIMULATION=17` runs seed 17 and prints a trace. `KEMARI_SIMULATION=20000..90000` runs a range of seeds.
+//! Seeds from 1000000 on use compare mode.
 
 mod cluster;
 mod faults;

@@ -11,13 +11,14 @@ use uuid::Uuid;
 use super::handshake::{SimulatedDialer, SimulatedListener};
 use super::invariant::Invariant;
 use super::machine::{
-    SimulatedStandby, SimulatedTestRestore, SimulatedVm, medium_after, medium_in,
+    SimulatedStandby, SimulatedStart, SimulatedTestRestore, SimulatedVm, medium_after, medium_in,
 };
 use super::network::SimulatedTransport;
-use super::oracle::ReplicaReport;
+use super::oracle::{Promotable, ReplicaReport};
 use super::world::{VirtualClock, World};
 use crate::alive::Alive;
-use crate::checkpoint::Statistics;
+use crate::checkpoint::{Statistics, SyncMode};
+use crate::compare::Unmatched;
 use crate::control::{
     ControlOutput, EngineCommand, MockControl, PendingCommand, Role as ShownRole, SharedStatus,
     State,
@@ -25,7 +26,7 @@ use crate::control::{
 use crate::fault::{Fault, rarely};
 use crate::guest::accel::Accel;
 use crate::guest::dirty::choice::Kind;
-use crate::guest::{GuestError, Platform, Start};
+use crate::guest::{GuestError, Platform, Start, StartingFollower};
 use crate::limits::Sizes;
 use crate::release::{Device, Egress};
 use crate::role::{
@@ -74,6 +75,15 @@ impl Ports for Simulated {
         let secondary_buffers =
             SecondaryBuffers::new(measures).expect("allocate the secondary's buffers");
         Ok(SimulatedStandby::new(guest, secondary_buffers))
+    }
+
+    fn start_follower(
+        &self,
+        _: &Spec,
+        guest: &SimulatedVm,
+        _: &Fingerprint,
+    ) -> Result<Box<dyn StartingFollower<SimulatedVm>>, Unmatched> {
+        Ok(Box::new(SimulatedStart::new(guest)))
     }
 
     fn adopt_definition(
@@ -182,6 +192,9 @@ impl Node {
             (hold, [4, 16, 64][rng.usize(0..3)])
         });
         spec.limits.hold_bytes = hold_bytes;
+        if let Some(flush) = world.compare {
+            (spec.tuning.sync_mode, spec.tuning.flush) = (SyncMode::Compare, flush);
+        }
         let mock_control = MockControl::new();
         let (commands, inbox) = channel();
         let shared_status =
@@ -420,6 +433,12 @@ impl Node {
                 written_to: std::mem::take(&mut machine.written_to),
             },
         );
+        let promotable = match (secondary.is_follower_lost(), secondary.is_follower_ahead()) {
+            (true, _) => Promotable::Nothing,
+            (false, true) => Promotable::Follower,
+            (false, false) => Promotable::Replica,
+        };
+        oracle.check_promotable(self.number, promotable);
     }
 
     pub(super) fn order(&self, number: u64, command: EngineCommand) {

@@ -3,8 +3,12 @@
 //! A timeline is one unbroken history of the guest. Each cold start or promotion begins a new one. A promoted guest's
 //! timeline branches from a moment in its parent. All released output must belong to the running guest's history.
 
+mod follower;
+
 use std::collections::{HashMap, VecDeque};
 
+use self::follower::Followers;
+pub(super) use self::follower::Promotable;
 use super::invariant::{Invariant, Violation};
 use super::machine::Contents;
 use super::outputs::Outputs;
@@ -75,6 +79,7 @@ pub(super) struct Oracle {
     captured: u64,
     outputs: Outputs,
     replicas: [Option<Held>; NODES],
+    followers: Followers,
     /// The generation and epoch that each replica reports.
     places: [Place; NODES],
     /// Maps each epoch to its capture, per host, for the lifetime of the replica.
@@ -94,6 +99,7 @@ impl Oracle {
             captured: 0,
             outputs: Outputs::default(),
             replicas: [None; NODES],
+            followers: Followers::default(),
             places: [(0, 0); NODES],
             epochs: Default::default(),
             living: None,
@@ -124,7 +130,7 @@ impl Oracle {
         self.begin(None)
     }
 
-    fn begin(&mut self, parent: Option<Moment>) -> Moment {
+    pub(super) fn begin(&mut self, parent: Option<Moment>) -> Moment {
         let number = parent.map_or(0, |parent| parent.number);
         self.timelines.push(Timeline {
             parent,
@@ -254,7 +260,7 @@ impl Oracle {
     /// Checks a packet released by `node`, whose guest is at `at`.
     pub(super) fn left(&mut self, node: usize, at: Option<Moment>, packet: &[u8]) {
         self.tally.packets_seen += 1;
-        let Some(stamp) = Stamp::decode(packet) else {
+        let Some(stamp) = Stamp::of_packet(packet) else {
             let message = format!("host {node} released a corrupt packet");
             return self.violated(Invariant::AtomicCheckpoint, message);
         };
@@ -272,8 +278,16 @@ impl Oracle {
                 self.violated(Invariant::NoSplitBrain, message);
             }
         }
-        for replica in self.replicas.into_iter().flatten() {
-            if replica.at.timeline == moment.timeline && replica.at.number < moment.number {
+        for (holder, replica) in self.replicas.into_iter().enumerate() {
+            let lacks_packet = |replica: &Held| {
+                replica.at.timeline == moment.timeline && replica.at.number < moment.number
+            };
+            let Some(replica) = replica.filter(lacks_packet) else {
+                continue;
+            };
+            if moment.number <= self.covered(holder, replica) {
+                self.check_matched(moment, replica);
+            } else {
                 let message = format!(
                     "host {node} released packet {moment:?} while the replica is at {:?}",
                     replica.at

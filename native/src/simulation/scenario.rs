@@ -61,7 +61,8 @@ struct Scenario {
 
 impl Scenario {
     fn run(&mut self) -> Result<(), Violation> {
-        for _ in 0..STEPS {
+        // A follower starts only after the initial sync.
+        for _ in 0..self.world.compare.map_or(STEPS, |_| 4 * STEPS) {
             self.step();
             self.check()?;
         }

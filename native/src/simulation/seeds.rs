@@ -9,10 +9,14 @@ use std::thread;
 use super::invariant::{Invariant, Violation};
 use super::scenario::run;
 use super::tally::Tally;
+use super::world::FIRST_COMPARE_SEED;
 use crate::fault::{Fault, INJECTED};
 
 /// The default seed range. The suite `models` runs more.
 const SEEDS: Range<u64> = 0..1_000;
+
+/// The default seed range in compare mode.
+const COMPARE_SEEDS: Range<u64> = FIRST_COMPARE_SEED..FIRST_COMPARE_SEED + 1000;
 
 /// Runs one seed. An engine panic counts as a violation.
 pub(super) fn run_seed(seed: u64, traced: bool) -> Result<Tally, Violation> {
@@ -84,16 +88,27 @@ fn requested_seeds() -> Option<Range<u64>> {
 
 #[test]
 fn invariants_hold_for_all_seeds() {
-    let seeds = requested_seeds().unwrap_or(SEEDS);
+    assert_no_violation(requested_seeds().unwrap_or(SEEDS));
+}
+
+#[test]
+fn invariants_hold_in_compare_mode() {
+    let tally = assert_no_violation(COMPARE_SEEDS);
+    assert!(tally.packets_matched > 0 && tally.follower_promotions > 0);
+}
+
+fn assert_no_violation(seeds: Range<u64>) -> Tally {
     if seeds.end - seeds.start == 1 {
         let subscriber = tracing_subscriber::fmt().with_test_writer().finish();
         let result = tracing::subscriber::with_default(subscriber, || run_seed(seeds.start, true));
         println!("{result:?}");
-        assert!(result.is_ok(), "seed {}", seeds.start);
-        return;
+        return result.unwrap_or_else(|_| panic!("seed {}", seeds.start));
     }
     match first_violation(seeds.clone(), None) {
-        Ok(tally) => println!("seeds {seeds:?}: {tally:?}"),
+        Ok(tally) => {
+            println!("seeds {seeds:?}: {tally:?}");
+            tally
+        }
         Err((seed, violation)) => panic!(
             "seed {seed} violates {:?}: {}\nRerun with KEMARI_SIMULATION={seed} to print a trace",
             violation.invariant, violation.message

@@ -1,5 +1,7 @@
 //! Stamps that identify the origin of packets and device states.
 
+use crate::compare::test_packets::PAYLOAD_AT;
+
 /// A logical time within a timeline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Moment {
@@ -32,6 +34,18 @@ impl Stamp {
         }
         encoded.truncate(bytes.max(STAMP_BYTES));
         encoded
+    }
+
+    /// Decodes a packet, which is a stamp or a TCP segment that contains one.
+    pub(super) fn of_packet(packet: &[u8]) -> Option<Self> {
+        Self::decode(packet).or_else(|| Self::decode(packet.get(PAYLOAD_AT..)?))
+    }
+
+    /// Replaces the stamp of `packet`, and keeps its length and its headers.
+    pub(super) fn replace_in(self, packet: &mut [u8]) {
+        let at = Self::decode(packet).map_or(PAYLOAD_AT, |_| 0);
+        let encoded = self.encode(packet.len() - at);
+        packet[at..].copy_from_slice(&encoded);
     }
 
     /// Returns `None` if any byte is corrupt.

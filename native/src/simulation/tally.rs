@@ -12,6 +12,10 @@ pub(super) struct Tally {
     pub(super) swaps: u64,
     /// Drive changes of a replica.
     pub(super) drive_changes: u64,
+    pub(super) rollbacks: u64,
+    /// Packets released without a checkpoint.
+    pub(super) packets_matched: u64,
+    pub(super) follower_promotions: u64,
 }
 
 impl std::ops::AddAssign for Tally {
@@ -23,5 +27,8 @@ impl std::ops::AddAssign for Tally {
         self.powered_off_promotions += other.powered_off_promotions;
         self.swaps += other.swaps;
         self.drive_changes += other.drive_changes;
+        self.rollbacks += other.rollbacks;
+        self.packets_matched += other.packets_matched;
+        self.follower_promotions += other.follower_promotions;
     }
 }

@@ -10,11 +10,15 @@ use fastrand::Rng;
 use super::machine::{Contents, DiskCopy, EMPTY_DISKS, Machine};
 use super::network::Network;
 use super::oracle::Oracle;
+use crate::checkpoint::Flush;
 use crate::clock::Clock;
 use crate::fault::{Fault, rarely};
 
 /// Maximum number of hosts.
 pub(super) const NODES: usize = 3;
+
+/// The first seed whose engines use compare mode.
+pub(super) const FIRST_COMPARE_SEED: u64 = 1_000_000;
 
 /// The simulated environment for one seed.
 pub(super) struct World {
@@ -38,6 +42,8 @@ pub(super) struct World {
     pub(super) nodes: usize,
     /// Guest RAM size in pages.
     pub(super) pages: usize,
+    /// Set in compare mode, to the fixed `flush` setting. Guests then send TCP and leave the shared disk alone.
+    pub(super) compare: Option<Flush>,
     /// Fault injection is off. Guests are mostly idle and do not power off.
     pub(super) fault_free: Cell<bool>,
     /// Whether to print a trace.
@@ -67,6 +73,11 @@ impl World {
                 2
             },
             pages,
+            compare: (seed >= FIRST_COMPARE_SEED).then_some(if seed.is_multiple_of(3) {
+                Flush::Strict
+            } else {
+                Flush::Memory
+            }),
             fault_free: Cell::new(false),
             traced,
         })

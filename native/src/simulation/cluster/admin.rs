@@ -105,7 +105,7 @@ impl Cluster {
     }
 
     fn configure(&mut self, node: usize) {
-        let tuning = self.world.with_rng(|rng| TuningChange {
+        let mut tuning = self.world.with_rng(|rng| TuningChange {
             commit: Some([Commit::Pipelined, Commit::Sync][rng.usize(0..2)]),
             sync_mode: Some(
                 [SyncMode::Event, SyncMode::Interval, SyncMode::Adaptive][rng.usize(0..3)],
@@ -114,6 +114,13 @@ impl Cluster {
             flush: Some([Flush::Strict, Flush::Memory][rng.usize(0..2)]),
             ..TuningChange::default()
         });
+        if self.world.compare.is_some() {
+            tuning.flush = None;
+            if !self.world.one_in(5) {
+                tuning.sync_mode = Some(SyncMode::Compare);
+            }
+            self.order(self.another(node), EngineCommand::Configure { tuning });
+        }
         self.order(node, EngineCommand::Configure { tuning });
         self.reconfigure(self.world.below(self.world.nodes));
     }

@@ -52,6 +52,8 @@ enum Item {
 pub(super) struct Copying {
     sending: Option<Sending>,
     queue: VecDeque<Item>,
+    /// The number of epochs that have been queued.
+    pub(super) epochs: u64,
 }
 
 struct Sending {
@@ -288,7 +290,9 @@ impl DiskReplicas for SimulatedDisks {
 
     fn queue_epoch(&self, epoch: u64, writes: &Arc<Writes>) {
         let item = Item::Epoch(epoch, Arc::clone(writes));
-        self.copying.borrow_mut().queue.push_back(item);
+        let copying = &mut *self.copying.borrow_mut();
+        copying.queue.push_back(item);
+        copying.epochs += 1;
     }
 
     fn stored(&self) -> Result<Stored, WritebackError> {

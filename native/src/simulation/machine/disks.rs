@@ -16,6 +16,8 @@ use crate::release::{Acked, Solo};
 use crate::simulation::world::World;
 
 pub(super) const DISKS: usize = 2;
+/// The only disk that guests use in compare mode.
+const REPLICATED: usize = 1;
 /// Blocks per disk.
 pub(super) const BLOCKS: usize = 6;
 pub(super) const BLOCK_BYTES: usize = 8;
@@ -99,6 +101,7 @@ impl SimulatedDisks {
             "the guest runs while its backends are closed"
         );
         let (disk, block) = (self.world.below(DISKS), self.world.below(BLOCKS));
+        let disk = self.world.compare.map_or(disk, |_| REPLICATED);
         if self.world.one_in(4) {
             if state.is_held {
                 state.buffer.flush(disk);
@@ -122,6 +125,36 @@ impl SimulatedDisks {
             state.changes.mark(&writes);
             self.carry_out(&writes);
         }
+    }
+
+    pub(super) fn no_writes() -> Writes {
+        Writes::new(DISKS)
+    }
+
+    /// The contents that a follower with `overlay` reads.
+    pub(super) fn read_overlaid(&self, overlay: &Writes) -> Contents {
+        let (mut contents, mut found) = (self.backend_contents(), Extents::default());
+        overlay.find(REPLICATED, &(0..DISK_BYTES as u64), &mut found);
+        found.overlay(0, &mut contents[REPLICATED]);
+        contents
+    }
+
+    /// Writes `value` to a random block of a follower's `overlay`, and records that in `expected_disks`.
+    pub(super) fn write_overlay(
+        &self,
+        value: u64,
+        overlay: &mut Writes,
+        expected_disks: &mut Contents,
+    ) {
+        let (place, bytes) = (self.world.below(BLOCKS) * BLOCK_BYTES, value.to_le_bytes());
+        expected_disks[REPLICATED][place..][..BLOCK_BYTES].copy_from_slice(&bytes);
+        overlay.write(REPLICATED, place as u64, bytes.to_vec().into());
+    }
+
+    /// Makes a promoted follower's `overlay` the held writes of the current epoch.
+    pub(super) fn attach(&self, overlay: Writes) {
+        self.hold();
+        self.state.borrow_mut().buffer.current().append(overlay);
     }
 
     fn carry_out(&self, writes: &Writes) {
@@ -253,6 +286,10 @@ impl Storage for SimulatedDisks {
 
     fn has_buffered_writes(&self) -> bool {
         self.state.borrow().buffer.charged_to_epoch() > 0
+    }
+
+    fn has_buffered_flush(&self) -> bool {
+        self.state.borrow().buffer.load().flushes > 0
     }
 
     fn wants_checkpoint(&self) -> bool {

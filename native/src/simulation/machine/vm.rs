@@ -1,6 +1,7 @@
 //! Implements the engine's `Vm` and `Ram` ports for the simulated guest.
 
 mod drives;
+mod follower;
 mod standby;
 mod test_restore;
 
@@ -26,6 +27,7 @@ use crate::spec::{DriveChange, Spec};
 use crate::wire::Fingerprint;
 
 pub(in super::super) use self::drives::{medium_after, medium_in};
+pub(in super::super) use self::follower::SimulatedStart;
 pub(in super::super) use self::standby::SimulatedStandby;
 pub(in super::super) use self::test_restore::SimulatedTestRestore;
 
@@ -413,7 +415,7 @@ impl Network for SimulatedVm {
     fn receive(&self, into: &mut [u8]) -> io::Result<Option<usize>> {
         let machine = &mut *self.ram.0.borrow_mut();
         Ok(machine.outputs.pop_front().map(|packet| {
-            let stamp = Stamp::decode(&packet).expect("decode the packet stamp");
+            let stamp = Stamp::of_packet(&packet).expect("decode the packet stamp");
             machine.taken = stamp.at.number;
             into[..packet.len()].copy_from_slice(&packet);
             packet.len()
