@@ -4,7 +4,10 @@ import { ranges } from './ranges.js';
 
 /** The replication settings. See `native/src/checkpoint/tuning.rs`. */
 export const tuning = v.strictObject({
-  sync_mode: v.picklist(['event', 'interval', 'adaptive'], 'must be event, interval or adaptive'),
+  sync_mode: v.picklist(
+    ['event', 'interval', 'adaptive', 'compare'],
+    'must be event, interval, adaptive or compare',
+  ),
   commit: v.picklist(['pipelined', 'sync'], 'must be pipelined or sync'),
   interval_ms: integer(...ranges.interval_ms),
   latency_budget_ms: integer(...ranges.latency_budget_ms),

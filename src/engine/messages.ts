@@ -86,6 +86,19 @@ export const engineStatus = v.object({
   suspend: v.optional(v.string()),
   encoding: v.nullable(v.string()),
   tuning,
+  /** Present on a primary with sync_mode=compare. */
+  compare: v.optional(
+    v.object({
+      active: v.boolean(),
+      fallback: v.nullable(v.string()),
+      detail: v.nullable(v.string()),
+      matched_packets: count,
+      unmatched_packets: count,
+      forced_checkpoints: count,
+    }),
+  ),
+  /** The state of the second copy of the guest that sync_mode=compare runs on a secondary. */
+  follower: v.optional(v.string()),
   qemu_pid: v.nullable(count),
   sync_progress: v.nullable(
     v.object({

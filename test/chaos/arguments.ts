@@ -16,6 +16,8 @@ export interface Arguments {
   readonly fault: string;
   /** Mixes the faults with administrative actions. */
   readonly admin: boolean;
+  /** Runs the faults with sync_mode=compare. */
+  readonly compare: boolean;
   readonly pacemaker: '2.1' | '3.0';
   readonly json: boolean;
 }
@@ -50,6 +52,11 @@ export async function parseArguments(words: readonly string[]): Promise<Argument
         describe: 'mix the faults with pcs commands, on a cluster with storage and a quorum device',
         default: false,
       },
+      compare: {
+        type: 'boolean',
+        describe: 'create the VM with sync_mode=compare and flush=memory',
+        default: false,
+      },
       pacemaker: {
         type: 'string',
         choices: ['2.1', '3.0'] as const,
@@ -58,7 +65,9 @@ export async function parseArguments(words: readonly string[]): Promise<Argument
       },
       json: { type: 'boolean', describe: 'print the result as JSON on the last line', default: false },
     })
-    .check(({ seed, minutes, steps, from, fault, admin }) => {
+    .check(({ seed, minutes, steps, from, fault, admin, compare, disk }) => {
+      if (compare && (admin || disk === 'shared'))
+        throw new Error('--compare cannot be combined with --admin or --disk shared');
       if (!Number.isSafeInteger(seed) || seed < 0 || seed > 100_000)
         throw new Error('--seed must be an integer from 0 to 100000');
       if (minutes !== undefined && !(minutes > 0)) throw new Error('--minutes must be greater than 0');

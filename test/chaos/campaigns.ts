@@ -15,9 +15,11 @@ export interface Campaign {
 
 export async function faultCampaign(
   guest: ProtectedGuest,
-  { seed, disk, fault }: Arguments,
+  { seed, disk, fault, compare }: Arguments,
 ): Promise<Campaign> {
-  await (disk === undefined ? guest.create() : guest.createWithDatabases(disk));
+  // With flush=strict, every commit of the databases would force a checkpoint.
+  const parameters = compare ? { sync_mode: 'compare', flush: 'memory' } : {};
+  await (disk === undefined ? guest.create({}, parameters) : guest.createWithDatabases(disk, parameters));
   return {
     step(number) {
       const step = planOf(seed, number, fault);

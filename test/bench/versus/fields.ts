@@ -9,6 +9,9 @@ export const VERSUS_FIELD_NAMES = [
   'colo_http_ratio',
   'colo_redis_ratio',
   'colo_pgbench_ratio',
+  'compare_colo_ratio',
+  'compare_gain_ratio',
+  'compare_worst_ratio',
   'remote_pgbench_ratio',
   'echo_1gbit_ratio',
   'http_1gbit_ratio',
@@ -29,6 +32,7 @@ export interface Ratio {
 const PLAIN = { of: 'kemari', to: ['plain'], unit: '× unprotected' } as const;
 const COLO = { of: 'kemari', to: ['colo', 'colo-10ms'], unit: '× the faster COLO' } as const;
 const SHAPED = { of: 'kemari-1gbit', to: ['kemari'], unit: '× unshaped link' } as const;
+const COMPARE = { of: 'kemari-compare', to: ['kemari'], unit: '× adaptive' } as const;
 const ECHO = { measure: 'versus-echo', title: 'echo, identical replies' };
 const DIFFERING = { measure: 'versus-differing', title: 'echo, differing replies' };
 const HTTP = { measure: 'versus-http', title: 'HTTP' };
@@ -51,6 +55,18 @@ export const VERSUS_FIELDS: readonly (Field & Ratio)[] = [
   { name: 'colo_http_ratio', ...HTTP, ...COLO, target: { least: 1 } },
   { name: 'colo_redis_ratio', ...REDIS, ...COLO, target: { least: 1 } },
   { name: 'colo_pgbench_ratio', ...PGBENCH, ...COLO, target: { least: 1 } },
+  {
+    ...{ name: 'compare_colo_ratio', ...ECHO, title: `${ECHO.title}, compare mode` },
+    ...{ ...COLO, of: COMPARE.of, target: { least: 1.1 } },
+  },
+  {
+    ...{ name: 'compare_gain_ratio', ...ECHO, title: `${ECHO.title}, compare mode` },
+    ...{ ...COMPARE, target: { least: 1.7 } },
+  },
+  {
+    ...{ name: 'compare_worst_ratio', ...DIFFERING, title: 'the worst load, compare mode' },
+    ...{ ...COMPARE, target: { least: 0.85 } },
+  },
   { name: 'remote_pgbench_ratio', ...PGBENCH, ...PLAIN },
   { name: 'echo_1gbit_ratio', ...at1Gbit(ECHO), target: { least: 0.85 } },
   { name: 'http_1gbit_ratio', ...at1Gbit(HTTP) },
@@ -72,4 +88,9 @@ export const RATIOS: readonly Ratio[] = [
   { name: 'http_ratio', ...HTTP, ...PLAIN },
   { name: 'redis_ratio', ...REDIS, ...PLAIN },
   ...VERSUS_FIELDS,
+  ...[ECHO, HTTP, REDIS, PGBENCH].map((load): Ratio => ({
+    name: 'compare_worst_ratio',
+    ...load,
+    ...COMPARE,
+  })),
 ];

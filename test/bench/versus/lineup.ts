@@ -35,19 +35,36 @@ export interface Lineup {
   readonly end: () => Promise<void>;
 }
 
+/** Includes the allocation and the first copy of the follower's RAM. */
+const FOLLOWER_TIMEOUT_MS = 60_000;
+
+/** Changes both engines to compare mode, and waits until the follower runs. */
+async function startFollower({ primary, secondary }: Fixture['pair']): Promise<void> {
+  for (const { control } of [secondary, primary]) await control.configure({ sync_mode: 'compare' });
+  const deadline = performance.now() + FOLLOWER_TIMEOUT_MS;
+  while (!['running', 'ahead'].includes((await secondary.control.status()).follower ?? '')) {
+    const { compare } = await primary.control.status();
+    if (performance.now() > deadline) throw new Error(`no follower runs: ${JSON.stringify(compare)}`);
+    await sleep(100);
+  }
+}
+
 function kemariGuest({ testbed, pair, guarded }: Fixture, name: Contender, usual: TuningChange): Guest {
   const { control } = pair.primary;
   const isShaped = name.endsWith('-1gbit');
+  const isCompare = name === 'kemari-compare';
   const isInterval = name.startsWith('remus-policy');
   return {
     ...{ ...guarded, name },
     resume: async () => {
       if (isShaped) await shapeSyncLink(testbed);
       if (isInterval) await control.configure({ sync_mode: 'interval', interval_ms: REMUS_INTERVAL_MS });
+      if (isCompare) await startFollower(pair);
     },
     pause: async () => {
       if (isShaped) await unshapeSyncLink(testbed);
-      if (isInterval) await control.configure(usual);
+      if (isInterval || isCompare) await control.configure(usual);
+      if (isCompare) await pair.secondary.control.configure(usual);
     },
     checked: async (load) => {
       const result = await load();

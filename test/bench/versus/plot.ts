@@ -14,6 +14,7 @@ const COLOURS: Readonly<Record<Contender, string>> = {
   plain: '#000000',
   kemari: '#0b62a4',
   'kemari-1gbit': '#7ab4de',
+  'kemari-compare': '#1b8a5a',
   colo: '#d9730d',
   'colo-10ms': '#f5bd7a',
   'remus-policy': '#707070',

@@ -3,7 +3,7 @@ import type { Results } from '../report/results.js';
 import { LABELS, ratioOf, type Comparison } from './comparison.js';
 import { RATIOS } from './fields.js';
 
-/** Records the comparisons of one benchmark. If there are several rates, each metric takes the lowest ratio. */
+/** Records the comparisons of one benchmark. If there are several rates or benchmarks, each metric takes the lowest ratio. */
 export function record(results: Results, comparisons: readonly Comparison[]): void {
   results.comparisons.push(...comparisons);
   const [first] = comparisons;
@@ -11,6 +11,7 @@ export function record(results: Results, comparisons: readonly Comparison[]): vo
     const medians = comparisons.flatMap((one) => to.flatMap((base) => ratioOf(one, of, base)?.median ?? []));
     const failed = to.find((base) => first?.errors[base] !== undefined);
     if (failed) results.explain(name, `${LABELS[failed]}: failed in ${first?.errors[failed] ?? ''}`);
-    else if (medians.length > 0) results.figure(name, Math.min(...medians));
+    else if (medians.length > 0)
+      results.figure(name, Math.min(...medians, results.figures[name] ?? Infinity));
   }
 }

@@ -95,6 +95,15 @@ test('a ratio to COLO uses its faster setting, unless the metric names one', () 
   expect(results.figures).toMatchObject({ colo_differing_ratio: 40, colo_best_differing_ratio: 8 });
 });
 
+test('the worst ratio of compare mode covers all benchmarks', () => {
+  const results = new Results();
+  for (const [measure, rate] of Object.entries({ 'versus-echo': 200, 'versus-http': 80, 'versus-redis': 90 }))
+    record(results, [
+      { ...ECHO, measure, rounds: { plain: [400], kemari: [100], 'kemari-compare': [rate] } },
+    ]);
+  expect(results.figures).toMatchObject({ compare_gain_ratio: 2, compare_worst_ratio: 0.8 });
+});
+
 test('a ratio to the faster COLO has no value if either setting failed', () => {
   const results = new Results();
   record(results, [{ ...ECHO, errors: { 'colo-10ms': 'round 1: no reply' } }]);
