@@ -1,6 +1,7 @@
 import { printable } from '../common/printable.js';
 import type { Drive, ReportedEngineStatus } from '../engine/messages.js';
 import { formatTimestamp } from '../supervisor/cluster/status-attribute.js';
+import { describeCompare } from './describe-compare.js';
 import type { InstanceStatus } from './local-instance.js';
 
 type Row = readonly [name: string, value: string];
@@ -76,6 +77,8 @@ function engineRows(engine: ReportedEngineStatus, since: number | null | undefin
       'rdma',
       engine.rdma.active ? 'the sync link uses SMC-R' : `the sync link uses TCP: ${engine.rdma.reason ?? ''}`,
     ]);
+  if (engine.compare) rows.push(['sync mode', describeCompare(engine.compare)]);
+  if (engine.follower !== undefined) rows.push(['follower', engine.follower]);
   rows.push(['checkpoints', String(engine.checkpoints)]);
   if (pause) rows.push(['pause', `p50 ${pause.p50} us, p99 ${pause.p99} us`]);
   const waits = pausedFor.get(engine.paused_for ?? '');

@@ -33,6 +33,22 @@ const engineMetrics: readonly (readonly [name: string, help: string, read: Reade
     (e) => scaled(e.totals?.output_delay_us, 1e6),
   ],
   ['checkpoint_bound', 'Whether checkpoints leave the guest little run time', (e) => e.checkpoint_bound],
+  ['compare_active', 'Whether sync_mode=compare is in effect', (e) => e.compare?.active],
+  [
+    'compare_matched_packets_total',
+    'Packets released without a checkpoint',
+    (e) => e.compare?.matched_packets,
+  ],
+  [
+    'compare_unmatched_packets_total',
+    'Compared packets that needed a checkpoint',
+    (e) => e.compare?.unmatched_packets,
+  ],
+  [
+    'compare_forced_checkpoints_total',
+    'Checkpoints that unmatched packets caused',
+    (e) => e.compare?.forced_checkpoints,
+  ],
   ['output_buffer_bytes', 'Guest output that waits for an acknowledgement', (e) => e.held_bytes],
   ['guest_crashes_total', 'Guest panics and watchdog timeouts', (e) => e.totals?.crashes],
   [
@@ -74,11 +90,19 @@ export async function formatMetrics({ cluster, vms }: Overview): Promise<string>
   const state = gauge('vm_state', 'State of the VM in the cluster; 1 for the current state', 'vm', 'state');
   const since = gauge('vm_since_timestamp_seconds', 'When protection began or was lost', 'vm');
   const isUp = gauge('engine_up', 'Whether an engine of the VM answers on this node', 'vm');
+  const fallback = gauge(
+    'compare_fallback',
+    '1 for the reason why sync_mode=compare is not in effect',
+    'vm',
+    'reason',
+  );
   for (const { resource: vm, protection, local } of vms) {
     isProtected.set({ vm }, Number(protection.protected));
     for (const name of vmStates) state.set({ vm, state: name }, Number(name === protection.state));
     if (protection.since_ms !== null) since.set({ vm }, Math.floor(protection.since_ms / 1000));
     isUp.set({ vm }, Number(local.engine !== undefined));
+    const reason = local.engine?.compare?.fallback;
+    if (typeof reason === 'string') fallback.set({ vm, reason }, 1);
   }
 
   for (const [name, help, read] of engineMetrics) {

@@ -96,12 +96,14 @@ shows which one is in use, and why. The parameter transport still decides about 
 to root.`,
   }),
   sync_mode: parameter({
-    kind: oneOf('adaptive', 'event', 'interval'),
+    kind: oneOf('adaptive', 'event', 'interval', 'compare'),
     fallback: 'adaptive',
     short: 'Checkpoint trigger',
     long: `Determines when the primary takes a checkpoint. With "event", any guest output triggers a checkpoint
 immediately. With "adaptive", the primary waits up to latency_budget if it expects more output. With "interval", a
-timer triggers checkpoints.`,
+timer triggers checkpoints. With "compare", a second copy of the guest runs on the secondary, and TCP output that both
+copies produce needs no checkpoint. That doubles the secondary's memory. The pair uses "adaptive" while comparing
+does not pay, and for a guest with a shared disk, UEFI variables or a TPM.`,
   }),
   commit: parameter({
     kind: oneOf('pipelined', 'sync'),
@@ -143,8 +145,8 @@ primary measures which choice is fastest on this network.`,
     kind: milliseconds(...ranges.max_epoch_age_ms),
     fallback: '100ms',
     short: 'Maximum time between checkpoints',
-    long: `Maximum time that the guest runs between checkpoints, in any sync_mode. If the previous checkpoint is still
-unacknowledged at this limit, the primary pauses the guest. If this parameter is not set, the limit for an idle guest
+    long: `Maximum time that the guest runs between checkpoints. While sync_mode=compare is in effect, the limit is at
+least 2s. If the previous checkpoint is still unacknowledged at this limit, the primary pauses the guest. If this parameter is not set, the limit for an idle guest
 is 1s. A guest is idle after one second without output, without disk writes, and with few dirty pages.`,
   }),
   epoch_mib: parameter({

@@ -27,7 +27,7 @@ export const VALUES: Readonly<Record<ParameterName, Values>> = {
   transport: { lasting: ['plain'] },
   rdma: { lasting: ['true'] },
   key: { lasting: [OTHER_KEY], unusable: ['/etc/kemari/missing.key'] },
-  sync_mode: { lasting: ['event', 'interval'] },
+  sync_mode: { lasting: ['event', 'interval', 'compare'] },
   commit: { lasting: ['sync'] },
   latency_budget: { lasting: ['0', '20ms'] },
   interval: { lasting: ['10ms', '50ms'] },
