@@ -124,8 +124,6 @@ pub const FDB_FLUSH_INTERVAL: Duration = Duration::from_secs(2);
 pub const INGRESS_BUFFER_AGE: Duration = Duration::from_secs(10);
 /// Send queue size above which inbound packets are not mirrored to the secondary.
 pub const MIRRORING_BACKLOG_MAX_BYTES: usize = 1 << 20;
-/// How long a packet waits for the follower before it forces a checkpoint. Under TCG, the first reply after a rollback takes 60 ms.
-pub const COMPARE_TIMEOUT: Duration = Duration::from_millis(300);
 /// The guest's run time between two checkpoints while its output matches, unless the configured limit is longer.
 pub const COMPARE_EPOCH_AGE: Duration = Duration::from_secs(2);
 /// Maximum number of packets that wait for the follower.

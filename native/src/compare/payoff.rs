@@ -1,16 +1,18 @@
 //! Decides whether comparing pays. The caller supplies the time.
 //!
-//! The pair has a credit, counted in packets. A packet that matches sooner than a checkpoint would have released it adds one.
-//! A later match takes one, and a forced checkpoint takes [`ROLLBACK_COST`]. Without credit, the pair falls back to checkpoints,
-//! and tries again after a delay that doubles each time.
+//! The pair has a credit, whose unit is the time of one ordinary checkpoint. A packet that matches within that time earns one unit.
+//! A longer wait for the follower costs its length, and a forced checkpoint costs [`ROLLBACK_COST`]. Without credit, the pair falls
+//! back to checkpoints, and tries again after a delay that doubles each time.
 
 use std::time::{Duration, Instant};
 
 use super::reason::Reason;
 
-/// A rollback delays the guest's replies by about as much as this many matches save.
-const ROLLBACK_COST: i32 = 100;
-/// The credit at the start of an attempt. It allows one forced checkpoint.
+/// Stands for the work of a rollback. The wait for the follower's next reply is charged separately.
+const ROLLBACK_COST: i32 = 20;
+/// The limit on the cost of one wait, so that a single stall of the secondary does not end an attempt.
+const WAIT_COST_MAX: i32 = 100;
+/// The credit at the start of an attempt. It allows a few new connections and one long wait.
 const FIRST_CREDIT: i32 = 190;
 /// The limit of the credit, so that a change of load is noticed soon.
 const CREDIT_MAX: i32 = 1000;
@@ -18,6 +20,10 @@ const RETRY_DELAY_MIN: Duration = Duration::from_secs(2);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(64);
 /// The retry delay while the follower starts. Such an attempt costs no rollback.
 const STARTING_DELAY: Duration = Duration::from_millis(250);
+/// How long a packet may wait for the follower. Under TCG, the first reply after a rollback takes 60 ms.
+const TIMEOUT_MIN: Duration = Duration::from_millis(300);
+/// A packet may wait for this many checkpoints if that is longer. A host with slow checkpoints also has slow rollbacks.
+const TIMEOUT_CHECKPOINTS: u32 = 20;
 
 /// The fallback policy.
 #[derive(Debug)]
@@ -26,8 +32,10 @@ pub struct Payoff {
     retry_delay: Duration,
     /// The reason for the current fallback, and the time of the next attempt.
     fallback: Option<(Reason, Instant)>,
-    /// The moving average of the time from the start of a checkpoint to the release of its output.
+    /// The moving average of the time from the start of an ordinary checkpoint to the release of its output.
     checkpoint_delay: Option<Duration>,
+    /// Packets that wait together are charged once.
+    charged_until: Option<Instant>,
 }
 
 impl Default for Payoff {
@@ -37,6 +45,7 @@ impl Default for Payoff {
             retry_delay: RETRY_DELAY_MIN,
             fallback: None,
             checkpoint_delay: None,
+            charged_until: None,
         }
     }
 }
@@ -47,6 +56,11 @@ impl Payoff {
         self.fallback.map(|(reason, _)| reason)
     }
 
+    /// How long a packet waits for the follower before it forces a checkpoint.
+    pub fn timeout(&self) -> Duration {
+        TIMEOUT_MIN.max(self.checkpoint_delay.unwrap_or_default() * TIMEOUT_CHECKPOINTS)
+    }
+
     /// Whether to compare the epoch that starts at `now`. Ends a fallback whose delay has passed.
     pub fn admit(&mut self, now: Instant) -> bool {
         if self.fallback.take_if(|(_, until)| now >= *until).is_some() {
@@ -55,16 +69,28 @@ impl Payoff {
         self.fallback.is_none()
     }
 
-    /// Records how long an ordinary checkpoint has delayed its output.
-    pub fn record_checkpoint(&mut self, delay: Duration) {
-        let average = self.checkpoint_delay.unwrap_or(delay);
-        self.checkpoint_delay = Some((average * 7 + delay) / 8);
+    /// Records how long a checkpoint has delayed its output. A compared epoch is longer than an ordinary one, so its checkpoint
+    /// can only lower the estimate.
+    pub fn record_checkpoint(&mut self, delay: Duration, was_compared: bool) {
+        let usual = self.checkpoint_delay.unwrap_or(delay);
+        self.checkpoint_delay = Some(if delay * 2 < usual {
+            (usual + delay) / 2
+        } else if was_compared {
+            usual
+        } else {
+            (usual * 7 + delay) / 8
+        });
     }
 
-    /// Records a packet that matched after `delay`.
-    pub fn record_match(&mut self, delay: Duration, now: Instant) {
-        if self.checkpoint_delay.is_some_and(|usual| delay > usual) {
-            return self.charge(1, Reason::Slow, now);
+    /// Records a compared epoch without any output. The load that has used the credit is over.
+    pub fn record_quiet_epoch(&mut self) {
+        (self.credit, self.retry_delay) = (self.credit.max(FIRST_CREDIT), RETRY_DELAY_MIN);
+    }
+
+    /// Records a packet that has matched after a wait since `offered_at`.
+    pub fn record_match(&mut self, offered_at: Instant, now: Instant) {
+        if let Some(cost) = self.wait_cost(offered_at, now) {
+            return self.charge(cost, Reason::Slow, now);
         }
         self.credit = (self.credit + 1).min(CREDIT_MAX);
         if self.credit == CREDIT_MAX {
@@ -72,15 +98,25 @@ impl Payoff {
         }
     }
 
-    /// Records that the comparison of an epoch has ended early.
-    pub fn record_unmatched(&mut self, reason: Reason, now: Instant) {
+    /// Records that the comparison of an epoch has ended early. The oldest unmatched packet has waited since `offered_at`.
+    pub fn record_unmatched(&mut self, reason: Reason, offered_at: Instant, now: Instant) {
         if reason == Reason::Starting {
             self.fallback = Some((reason, now + STARTING_DELAY));
         } else if reason.is_cured_by_rollback() {
-            self.charge(ROLLBACK_COST, reason, now);
+            let wait_cost = self.wait_cost(offered_at, now).unwrap_or(0);
+            self.charge(ROLLBACK_COST + wait_cost, reason, now);
         } else {
             self.fall_back(reason, now);
         }
+    }
+
+    /// Returns `None` if a checkpoint would have taken longer.
+    fn wait_cost(&mut self, offered_at: Instant, now: Instant) -> Option<i32> {
+        let is_late = |usual: &Duration| now.saturating_duration_since(offered_at) > *usual;
+        let usual = self.checkpoint_delay.filter(is_late)?;
+        let since = (self.charged_until.replace(now)).map_or(offered_at, |it| it.max(offered_at));
+        let units = now.saturating_duration_since(since).as_nanos() / usual.as_nanos().max(1);
+        Some(i32::try_from(units).map_or(WAIT_COST_MAX, |units| units.clamp(1, WAIT_COST_MAX)))
     }
 
     fn charge(&mut self, cost: i32, reason: Reason, now: Instant) {
@@ -97,67 +133,4 @@ impl Payoff {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const MS: Duration = Duration::from_millis(1);
-
-    /// Runs 50 epochs, each with `matches` matches and one forced checkpoint.
-    fn fallback_at(matches: usize) -> Option<Reason> {
-        let (mut payoff, now) = (Payoff::default(), Instant::now());
-        for _ in 0..50 {
-            (0..matches).for_each(|_| payoff.record_match(MS, now));
-            payoff.record_unmatched(Reason::Different, now);
-        }
-        payoff.fallback()
-    }
-
-    #[test]
-    fn pair_falls_back_above_one_rollback_per_hundred_matches() {
-        assert_eq!(fallback_at(100), None);
-        assert_eq!(fallback_at(90), Some(Reason::Different));
-    }
-
-    #[test]
-    fn pair_falls_back_if_most_matches_take_longer_than_a_checkpoint() {
-        for (delays, wanted) in [([1, 1, 90], None), ([1, 3, 3], Some(Reason::Slow))] {
-            let (mut payoff, now) = (Payoff::default(), Instant::now());
-            payoff.record_checkpoint(2 * MS);
-            for delay in delays.into_iter().cycle().take(3000) {
-                payoff.record_match(delay * MS, now);
-            }
-            assert_eq!(payoff.fallback(), wanted);
-        }
-    }
-
-    /// Fails an attempt at `now`, and advances `now` to the next one. Returns the delay in seconds.
-    fn fail(payoff: &mut Payoff, now: &mut Instant) -> u64 {
-        payoff.record_unmatched(Reason::Failed, *now);
-        let began = *now;
-        while !payoff.admit(*now) {
-            *now += Duration::from_secs(1);
-        }
-        (*now - began).as_secs()
-    }
-
-    #[test]
-    fn retry_delay_doubles_until_an_attempt_pays() {
-        let (mut payoff, mut now) = (Payoff::default(), Instant::now());
-        let delays = [(); 7].map(|()| fail(&mut payoff, &mut now));
-        assert_eq!(delays, [2, 4, 8, 16, 32, 64, 64]);
-        (0..CREDIT_MAX).for_each(|_| payoff.record_match(MS, now));
-        assert_eq!(fail(&mut payoff, &mut now), 2);
-    }
-
-    #[test]
-    fn starting_follower_does_not_lengthen_the_delay() {
-        let (mut payoff, mut now) = (Payoff::default(), Instant::now());
-        for _ in 0..9 {
-            payoff.record_unmatched(Reason::Starting, now);
-            assert!(!payoff.admit(now));
-            now += STARTING_DELAY;
-            assert!(payoff.admit(now));
-        }
-        assert_eq!(fail(&mut payoff, &mut now), 2);
-    }
-}
+mod tests;

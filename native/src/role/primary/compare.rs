@@ -12,7 +12,7 @@ use crate::disk::Storage;
 use crate::fault::{Fault, is_injected};
 use crate::guest::{Devices, Network};
 use crate::limits::{
-    COMPARE_BACKLOG_MAX_BYTES, COMPARE_CANDIDATES_MAX, COMPARE_EPOCH_AGE, COMPARE_TIMEOUT,
+    COMPARE_BACKLOG_MAX_BYTES, COMPARE_CANDIDATES_MAX, COMPARE_EPOCH_AGE,
     MIRRORING_BACKLOG_MAX_BYTES,
 };
 use crate::link::LinkError;
@@ -25,8 +25,8 @@ use crate::wire::{ControlKind, FrameKind, Header};
 pub(super) struct Comparison {
     payoff: Payoff,
     run: Option<Run>,
-    /// The start of an ordinary checkpoint whose output is not released yet.
-    checkpoint_began: Option<Instant>,
+    /// The start of the checkpoint whose output is not released yet, and whether its epoch was compared.
+    checkpoint_began: Option<(Instant, bool)>,
     /// The counters, and the detail of the last unmatched run.
     status: CompareStatus,
 }
@@ -40,6 +40,16 @@ struct Run {
     offered: VecDeque<Instant>,
     /// Only a checkpoint can release further output.
     is_over: bool,
+    has_matched: bool,
+    /// The secondary expects traffic at the rate of ordinary checkpoints ([`crate::spec::Spec::silence`]).
+    next_heartbeat: Instant,
+}
+
+impl Run {
+    /// When the oldest candidate times out.
+    fn timeout_at(&self, payoff: &Payoff) -> Option<Instant> {
+        Some(*self.offered.front()? + payoff.timeout())
+    }
 }
 
 impl Comparison {
@@ -61,10 +71,16 @@ impl Comparison {
         }
     }
 
-    /// When the oldest candidate times out.
+    /// When [`Primary::advance_comparison`] has work without an event.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let run = self.run.as_ref().filter(|run| !run.is_over)?;
-        Some(*run.offered.front()? + COMPARE_TIMEOUT)
+        let timeout_at = run.timeout_at(&self.payoff);
+        Some(timeout_at.map_or(run.next_heartbeat, |it| it.min(run.next_heartbeat)))
+    }
+
+    /// The number of packets that have left without a checkpoint.
+    pub(super) fn matched_packets(&self) -> u64 {
+        self.status.matched_packets
     }
 
     /// Forgets the run. Its unreleased candidates stay in the output buffer.
@@ -82,7 +98,8 @@ impl Comparison {
     }
 
     fn record_unmatched(&mut self, Unmatched { reason, detail }: Unmatched, now: Instant) {
-        self.payoff.record_unmatched(reason, now);
+        let oldest = self.run.as_ref().and_then(|run| run.offered.front());
+        (self.payoff).record_unmatched(reason, *oldest.unwrap_or(&now), now);
         if let Some(detail) = detail.as_ref().filter(|_| detail != self.status.detail) {
             tracing::warn!("compare mode falls back to checkpoints: {detail}");
         }
@@ -123,10 +140,14 @@ impl<P: Ports> Primary<P> {
             self.comparison.payoff = Payoff::default();
             return self.checkpoint(engine);
         }
-        if previous.is_some() {
-            self.comparison.status.unmatched_packets += self.output.buffer().open().len() as u64;
+        if let Some(run) = &previous {
+            let unmatched = self.output.buffer().open().len();
+            self.comparison.status.unmatched_packets += unmatched as u64;
+            if !run.is_over && !run.has_matched && unmatched == 0 {
+                self.comparison.payoff.record_quiet_epoch();
+            }
         }
-        self.comparison.checkpoint_began = previous.is_none().then(|| engine.now());
+        self.comparison.checkpoint_began = Some((engine.now(), previous.is_some()));
         // The guest can only read more until it pauses.
         let unread_bytes = self.guest.unread_input_bytes();
         let (generation, epoch) = (self.generation, self.output.next_epoch());
@@ -147,6 +168,8 @@ impl<P: Ports> Primary<P> {
                 base: Awaited { generation, epoch },
                 offered: VecDeque::new(),
                 is_over: false,
+                has_matched: false,
+                next_heartbeat: now + engine.spec.epoch_bounds().age,
             });
             self.flush_link(engine);
         }
@@ -161,16 +184,26 @@ impl<P: Ports> Primary<P> {
         let now = engine.now();
         // Matched output must not overtake the output of a checkpoint, nor the disk writes before it.
         let is_released = self.output.in_flight().is_none() && !self.output.is_writing_back();
-        if let Some(began) = self.comparison.checkpoint_began.take_if(|_| is_released) {
-            (self.comparison.payoff).record_checkpoint(now.saturating_duration_since(began));
+        let finished = self.comparison.checkpoint_began.take_if(|_| is_released);
+        if let Some((began, was_compared)) = finished {
+            let delay = now.saturating_duration_since(began);
+            (self.comparison.payoff).record_checkpoint(delay, was_compared);
         }
         let may_compare = self.may_compare(engine);
-        if let Some(run) = &mut self.comparison.run {
-            run.is_over |= !may_compare;
+        let Some(run) = &mut self.comparison.run else {
+            return;
+        };
+        run.is_over |= !may_compare;
+        if now >= run.next_heartbeat {
+            run.next_heartbeat = now + engine.spec.epoch_bounds().age;
+            if let Some(link) = self.peer.link_mut() {
+                link.send_heartbeat_now(0, 0);
+            }
         }
-        let outcome = if self.comparison.deadline().is_some_and(|due| now >= due) {
+        let timeout_at = run.timeout_at(&self.comparison.payoff);
+        let outcome = if timeout_at.is_some_and(|due| now >= due) {
             Err(Reason::Slow)
-        } else if self.comparison.is_active() && is_released {
+        } else if !run.is_over && is_released {
             self.offer_candidates(engine, now)
         } else {
             Ok(())
@@ -256,9 +289,10 @@ impl<P: Ports> Primary<P> {
         self.output.release_matched(engine, &permit);
         let now = engine.now();
         for offered_at in run.offered.drain(..permit.packets()) {
-            payoff.record_match(now.saturating_duration_since(offered_at), now);
+            payoff.record_match(offered_at, now);
         }
         status.matched_packets += permit.packets() as u64;
+        run.has_matched = true;
         run.is_over |= payoff.fallback().is_some();
         self.policy.withdraw_output(permit.packets());
         Ok(())

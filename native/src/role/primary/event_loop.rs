@@ -51,7 +51,8 @@ impl<P: Runtime> Primary<P> {
             if let Some(next) = self.step(engine, ready)? {
                 return Ok(next);
             }
-            services.tune_cpus(&engine.spec, &self.guest, engine.statistics.checkpoints());
+            let commits = engine.statistics.checkpoints() + self.comparison.matched_packets();
+            services.tune_cpus(&engine.spec, &self.guest, commits);
         }
     }
 

@@ -24,7 +24,8 @@ impl<P: Runtime> Secondary<P> {
                 StepOutcome::Stay(same) => secondary = same,
                 StepOutcome::Leave(next) => return Ok(next),
             }
-            services.tune_cpus(&engine.spec, &secondary.guest, secondary.replica.epoch);
+            let commits = secondary.replica.epoch + secondary.matched_packets();
+            services.tune_cpus(&engine.spec, &secondary.guest, commits);
         }
     }
 

@@ -109,6 +109,11 @@ impl<P: Ports> Secondary<P> {
         (engine.shared_status).update(|status| status.follower = shown);
     }
 
+    /// The number of packets that the present follower has matched.
+    pub(super) fn matched_packets(&self) -> u64 {
+        (self.following.as_ref()).map_or(0, Following::matched_packets)
+    }
+
     /// See [`Following::interest`].
     pub(super) fn follower_interest(&self) -> (Option<BorrowedFd<'_>>, Option<Duration>) {
         (self.following.as_ref()).map_or((None, None), Following::interest)

@@ -30,6 +30,7 @@ pub(in crate::role::secondary) struct Following<V> {
     comparator: Option<Comparator>,
     /// A candidate has matched since the last checkpoint. Clients may have seen it, so only the follower may be promoted (I3).
     is_ahead: bool,
+    matched_packets: u64,
     inputs: InputQueue,
     /// The follower's output since the last match. A promotion sends it, so that clients need not wait for a retransmission.
     unsent: PacketLog,
@@ -49,6 +50,7 @@ impl<V: Vm> Following<V> {
             process: started.map_or_else(Process::Failed, Process::Starting),
             comparator: None,
             is_ahead: false,
+            matched_packets: 0,
             inputs: InputQueue::default(),
             unsent: PacketLog::default(),
             packet: vec![0; PACKET_MAX_BYTES].into(),
@@ -57,6 +59,10 @@ impl<V: Vm> Following<V> {
 
     pub(super) fn is_ahead(&self) -> bool {
         self.is_ahead
+    }
+
+    pub(super) fn matched_packets(&self) -> u64 {
+        self.matched_packets
     }
 
     pub(super) fn is_comparing(&self) -> bool {
@@ -174,6 +180,7 @@ impl<V: Vm> Following<V> {
         if matched > 0 {
             self.is_ahead = !is_injected(Fault::PromoteCheckpointWhileAhead);
             self.unsent.clear();
+            self.matched_packets += matched as u64;
         }
         (matched, unmatched.map(Unmatched::from))
     }
