@@ -74,7 +74,7 @@ export async function parseArguments(words: readonly string[]): Promise<Argument
       if (steps !== undefined && (!Number.isSafeInteger(steps) || steps < 1))
         throw new Error('--steps must be a positive integer');
       if (!Number.isSafeInteger(from) || from < 1) throw new Error('--from must be a positive integer');
-      if (admin ? !adminStepOf(seed, 1, fault) : faultsNamed(fault).length === 0)
+      if (admin ? !adminStepOf(seed, 1, fault) : faultsNamed(fault, compare).length === 0)
         throw new Error(`--fault: no step name contains "${fault}"`);
       return true;
     })

@@ -22,15 +22,18 @@ export async function faultCampaign(
   await (disk === undefined ? guest.create({}, parameters) : guest.createWithDatabases(disk, parameters));
   return {
     step(number) {
-      const step = planOf(seed, number, fault);
+      const step = planOf(seed, number, fault, compare);
       const inject = () =>
         (disk === undefined ? injectFault : injectFaultWithWrites)(guest, step.fault, step);
       return { name: step.fault.name, holds_ms: step.holds_ms, inject };
     },
     async finish() {
-      if (disk === undefined) return undefined;
-      await shutDownAndCheckDisk(guest, disk);
-      return 'guest shut down: the disks match and the file system is clean';
+      const summary = compare ? [`${await guest.followerPromotions()} failovers resumed the follower`] : [];
+      if (disk !== undefined) {
+        await shutDownAndCheckDisk(guest, disk);
+        summary.push('guest shut down: the disks match and the file system is clean');
+      }
+      return summary.length > 0 ? summary.join('; ') : undefined;
     },
   };
 }

@@ -32,6 +32,7 @@ export const otherSide = (side: Side): Side => (side === 'primary' ? 'secondary'
 const PROCESSES = {
   engine: 'pidof kemari-engine',
   QEMU: 'pgrep -f "^/usr/bin/qemu-system"',
+  follower: 'pgrep --newest -f "^/usr/bin/qemu-system"',
   supervisor: 'pgrep -f "^/[^ ]*kemari supervise"',
 } as const;
 export type Process = keyof typeof PROCESSES;

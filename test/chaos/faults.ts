@@ -37,14 +37,14 @@ export const killed = (side: Side, what: Process): Fault => ({
 });
 
 /** The process is never continued, so Kemari must detect the hang. */
-const permanentHang = (side: Side, what: Process): Fault => ({
+export const permanentHang = (side: Side, what: Process): Fault => ({
   name: `${what} of the ${side} hangs permanently`,
   then: afterLossOf(side, what),
   begin: (context) => signal(context, side, what, 'STOP'),
 });
 
 /** The hang may be shorter or longer than the detection timeout. */
-const temporaryHang = (side: Side, what: Process): Fault => ({
+export const temporaryHang = (side: Side, what: Process): Fault => ({
   name: `${what} of the ${side} hangs temporarily`,
   then: afterLossOf(side, what) === 'moves' ? 'either' : 'stays',
   begin: (context) => signal(context, side, what, 'STOP'),

@@ -144,6 +144,14 @@ export const LONG_SUITES: readonly Suite[] = [
     qemu: modules('disks', 'disk_errors', 'disk_server', 'sparse_disks', 'storage_backends'),
   },
   {
+    name: 'compare',
+    description: 'Compare mode on QEMU and under Pacemaker: matches, fallbacks, promotion of the follower',
+    packages: [...CLUSTER, 'qemu-utils'],
+    images: ['guest-pc'],
+    qemu: modules('compare'),
+    vitest: [scenarios('compare')],
+  },
+  {
     name: 'large-guests',
     description: 'The engine with a Debian guest and with up to 16 GiB of guest memory',
     packages: ['debootstrap'],

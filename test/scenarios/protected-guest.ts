@@ -173,6 +173,11 @@ export class ProtectedGuest {
     return (await this.supervisorLogs()).split('"mode":"hot"').length - 1;
   }
 
+  /** Counts the promotions that resumed the follower of compare mode, on all nodes. */
+  async followerPromotions(): Promise<number> {
+    return (await this.supervisorLogs()).split('promoted the follower').length - 1;
+  }
+
   /** Counts the promotions that booted the guest, on all nodes. */
   async coldBoots(): Promise<number> {
     return (await this.supervisorLogs()).split('"mode":"cold"').length - 1;

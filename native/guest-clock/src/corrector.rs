@@ -281,6 +281,19 @@ mod tests {
     }
 
     #[test]
+    fn reloaded_state_counts_as_paused_since_its_own_capture() {
+        let mut qemu = cold(BOUND_NS);
+        qemu.stop(at(9_000_000_000));
+        // The state was captured before this QEMU stopped, at a guest uptime of 8 s.
+        (qemu.clock_offset, qemu.ticks_offset) = (8_000_000_000, 20_000_000_000);
+        (qemu.corrector).reload(at(8_500_000_000).ns, at(10_000_000_000));
+        qemu.start(at(10_000_000_000));
+        let guest = qemu.guest(at(10_000_000_000));
+        assert_eq!(guest.ns, 9_500_000_000);
+        assert!(guest.ticks.abs_diff(23_750_000_000) <= 1, "{guest:?}");
+    }
+
+    #[test]
     fn unrelated_tsc_reads_are_not_adjusted() {
         let mut corrector = ClockCorrector::new(CREATED_AT, BOUND_NS);
         assert_eq!(corrector.read(START, at(1), None), None, "no guest yet");

@@ -30,10 +30,10 @@ impl HostServices {
 }
 
 impl<G: HostedVm> RoleServices<G> for HostServices {
-    fn tune_cpus(&mut self, spec: &Spec, guest: &G, checkpoints: u64) {
+    fn tune_cpus(&mut self, spec: &Spec, guest: &G, commits: u64) {
         let now = Instant::now();
         self.latency.set_max(spec.limits.wake_latency_us, now);
-        match self.latency.sample(checkpoints, now) {
+        match self.latency.sample(commits, now) {
             Some(true) if self.is_primary => self.isolation = separate_cpus(spec, guest),
             Some(_) => self.isolation = None,
             None => {}

@@ -84,8 +84,9 @@ pub trait Runtime: Ports + Sized + 'static {
 
 /// The host's services for the VM `V`: the disk server and CPU tuning.
 pub trait RoleServices<V> {
-    /// Adapts the host's CPUs to the checkpoint rate. Call this in every iteration with the total number of `checkpoints`.
-    fn tune_cpus(&mut self, spec: &Spec, guest: &V, checkpoints: u64);
+    /// Adapts the host's CPUs to the rate of `commits`, the total number of checkpoints and matched packets. Call this in every
+    /// iteration.
+    fn tune_cpus(&mut self, spec: &Spec, guest: &V, commits: u64);
 
     /// Opens the disk replicas if a client of the disk server waits for them. Drops the request unless the replica
     /// `is_complete`.

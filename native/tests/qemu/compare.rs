@@ -1,106 +1,30 @@
 //! Compare mode: output leaves without a checkpoint once the follower has produced it too, and a failover keeps that promise.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
-use std::net::TcpStream;
 
+use rustix::mount::mount_bind;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::common::client::connect;
+use crate::common::client::guest_command;
+use crate::common::compare::{
+    Client, counter, paws_drops, start_engine, start_pair, suspend_while_ahead, wait_for_fallback,
+    wait_for_matches,
+};
 use crate::common::disk::{WriteVerifier, store, stored, with_disk, with_replicated_disk};
-use crate::common::engine::{Engine, signal_process, spec, wait_gone};
+use crate::common::engine::{Engine, pc_spec, proxied_spec, signal_process, spec, wait_gone};
+use crate::common::layout::with_virt_install_devices;
+use crate::common::proxy::Proxy;
 use crate::common::{Lab, eventually, in_guest_lab};
 
-/// One connection to the guest's counter.
-struct Client {
-    lines: BufReader<TcpStream>,
-    counter: u64,
-}
-
-impl Client {
-    fn connect() -> Self {
-        let lines = BufReader::new(connect(7000));
-        Self { lines, counter: 0 }
-    }
-
-    fn ask(&mut self, request: &str) -> String {
-        let request = format!("{request}\n");
-        (self.lines.get_mut().write_all(request.as_bytes())).expect("send the request");
-        let mut reply = String::new();
-        self.lines.read_line(&mut reply).expect("a reply");
-        reply
-    }
-
-    /// Both guests give these replies. A failover to the last checkpoint would repeat a number.
-    fn count(&mut self) {
-        for _ in 0..20 {
-            self.counter += 1;
-            assert_eq!(self.ask("count"), format!("count {}\n", self.counter));
-        }
-    }
-
-    /// The two guests never read the same nanosecond.
-    fn read_clock(&mut self) -> u64 {
-        let reply = self.ask("time 0");
-        let nanoseconds = reply.trim().strip_prefix("time ").expect("the time");
-        nanoseconds.parse().expect("a number")
-    }
-}
-
-fn start([first, second]: [Value; 2]) -> (Engine, Engine) {
-    let [first, second] = [first, second].map(|mut spec| {
-        spec["tuning"]["sync_mode"] = json!("compare");
-        Engine::start(&spec)
-    });
-    first.promote("cold", 1).expect("cold");
-    first.wait_state("protected");
-    (first, second)
-}
-
 fn start_plain(lab: &Lab) -> (Engine, Engine, Client) {
-    let (first, second) = start([1, 2].map(|node| spec(lab, node)));
+    let (first, second) = start_pair([1, 2].map(|node| spec(lab, node)));
     (first, second, Client::connect())
 }
 
-fn counter(primary: &Engine, name: &str) -> u64 {
-    (primary.status()["compare"][name].as_u64()).expect("a counter")
-}
-
-/// Repeats `work` until 100 more packets have matched.
-fn wait_for_matches(primary: &Engine, mut work: impl FnMut()) {
-    let goal = counter(primary, "matched_packets") + 100;
-    eventually("packets match", || {
-        work();
-        (counter(primary, "matched_packets") >= goal).then_some(())
-    });
-}
-
-/// Repeats `work` until the pair has fallen back for `reason`. Returns the status of compare mode.
-fn wait_for_fallback(primary: &Engine, reason: &str, mut work: impl FnMut()) -> Value {
-    let status = eventually(&format!("a fallback for the reason {reason}"), || {
-        work();
-        Some(primary.status()["compare"].take()).filter(|status| status["fallback"] == reason)
-    });
-    assert_eq!(status["active"], false);
-    status
-}
-
-/// Repeats `work`, and suspends the primary at a moment when the follower is ahead and `work` has returned true.
-fn suspend_while_ahead(primary: &Engine, secondary: &Engine, mut work: impl FnMut() -> bool) {
-    eventually("the follower is ahead of the replica", || {
-        if !work() || secondary.status()["follower"] != "ahead" {
-            return None;
-        }
-        primary.suspend();
-        let status = secondary.wait_status("the link is drained", |status| {
-            status["peer"]["silence_ms"].as_u64() > Some(200)
-        });
-        if status["follower"] != "ahead" {
-            primary.signal(Signal::CONT);
-        }
-        (status["follower"] == "ahead").then_some(())
-    });
+fn configure(engine: &Engine, mode: &str) {
+    let command = json!({"command": "configure", "tuning": {"sync_mode": mode}});
+    engine.command(command).expect("configure");
 }
 
 fn follower_pid(secondary: &Engine) -> u32 {
@@ -108,15 +32,6 @@ fn follower_pid(secondary: &Engine) -> u32 {
     let pid = u32::try_from(pid.expect("a pid")).expect("a pid");
     assert_ne!(pid, secondary.qemu_pid());
     pid
-}
-
-/// Segments that this namespace has dropped for an old TCP timestamp.
-fn paws_drops() -> u64 {
-    let text = fs::read_to_string("/proc/thread-self/net/netstat").expect("netstat");
-    let mut lines = text.lines().map(|line| line.split(' '));
-    let (names, values) = (lines.next().expect("names"), lines.next().expect("values"));
-    let found = names.zip(values).find(|(name, _)| *name == "PAWSEstab");
-    found.expect("PAWSEstab").1.parse().expect("a number")
 }
 
 #[test]
@@ -145,9 +60,7 @@ fn one_connection_survives_matches_a_fallback_and_the_promotion_of_the_follower(
         assert_eq!(paws_drops(), drops);
 
         // The former follower is an ordinary guest: it gets a replica and a follower, and moves back.
-        let mut returned = spec(lab, 1);
-        returned["tuning"]["sync_mode"] = json!("compare");
-        let first = Engine::start(&returned);
+        let first = start_engine(spec(lab, 1));
         second.wait_state("protected");
         wait_for_matches(&second, || client.count());
         let demote = json!({"command": "demote", "timeout_ms": 60_000, "swap_generation": 3});
@@ -160,14 +73,15 @@ fn one_connection_survives_matches_a_fallback_and_the_promotion_of_the_follower(
 }
 
 #[test]
-fn overlay_reaches_the_disk_only_at_the_promotion() {
+fn overlay_of_a_guest_with_two_vcpus_and_many_devices_reaches_the_disk_only_at_the_promotion() {
     in_guest_lab(|lab| {
         let [(one, _), (two, copy)] = [1, 2].map(|node| {
-            let (mut spec, copy) = with_replicated_disk(spec(lab, node), lab, node);
+            let (mut spec, copy) = with_replicated_disk(pc_spec(lab, node), lab, node);
             spec["tuning"]["flush"] = json!("memory");
-            (spec, copy)
+            spec["machine"]["vcpus"] = json!(2);
+            (with_virt_install_devices(spec), copy)
         });
-        let (first, second) = start([one, two]);
+        let (first, second) = start_pair([one, two]);
         let (mut client, mut verifier) = (Client::connect(), WriteVerifier::open());
         wait_for_matches(&first, || client.count());
         wait_for_matches(&first, || verifier.write(2));
@@ -190,7 +104,7 @@ fn strict_flush_is_durable_on_both_hosts_before_its_reply() {
     in_guest_lab(|lab| {
         let [(one, first_copy), (two, second_copy)] =
             [1, 2].map(|node| with_replicated_disk(spec(lab, node), lab, node));
-        let (first, _second) = start([one, two]);
+        let (first, _second) = start_pair([one, two]);
         let mut client = Client::connect();
         let mut verifier = WriteVerifier::open();
         wait_for_matches(&first, || client.count());
@@ -237,10 +151,6 @@ fn reload_starts_and_ends_the_follower() {
     in_guest_lab(|lab| {
         let (first, second, mut client) = start_plain(lab);
         wait_for_matches(&first, || client.count());
-        let configure = |engine: &Engine, mode: &str| {
-            let command = json!({"command": "configure", "tuning": {"sync_mode": mode}});
-            engine.command(command).expect("configure");
-        };
         let follower = follower_pid(&second);
         configure(&second, "adaptive");
         wait_for_fallback(&first, "peer-mode", || client.count());
@@ -261,11 +171,67 @@ fn reload_starts_and_ends_the_follower() {
 fn shared_disk_is_refused_by_name() {
     in_guest_lab(|lab| {
         let store = store(lab);
-        let (first, _second) = start([1, 2].map(|node| with_disk(spec(lab, node), &store)));
+        let (first, _second) = start_pair([1, 2].map(|node| with_disk(spec(lab, node), &store)));
         let mut client = Client::connect();
         let status = wait_for_fallback(&first, "unsupported", || client.count());
         let detail = status["detail"].as_str().expect("a detail");
         assert!(detail.contains("shared or read-only disk"), "{detail}");
         assert_eq!(status["matched_packets"], 0);
+    });
+}
+
+#[test]
+fn follower_starts_once_the_secondary_has_the_memory() {
+    in_guest_lab(|lab| {
+        let meminfo = lab.folder().join("meminfo");
+        let report = |mib: u64| {
+            fs::write(&meminfo, format!("MemAvailable: {} kB\n", mib << 10)).expect("write");
+        };
+        report(8192);
+        mount_bind(&meminfo, "/proc/meminfo").expect("replace /proc/meminfo in the lab");
+        let [first, second] = [1, 2].map(|node| Engine::start(&spec(lab, node)));
+        first.promote("cold", 1).expect("cold");
+        first.wait_state("protected");
+        let mut client = Client::connect();
+        report(100);
+        configure(&second, "compare");
+        configure(&first, "compare");
+        wait_for_fallback(&first, "memory", || client.count());
+        assert_eq!(first.status()["state"], "protected");
+        report(8192);
+        wait_for_matches(&first, || client.count());
+    });
+}
+
+/// The secondary would otherwise take a busy guest without output for a failed primary.
+#[test]
+fn long_epoch_has_heartbeats_at_the_usual_checkpoint_rate() {
+    in_guest_lab(|lab| {
+        let proxy = Proxy::before(2);
+        let (first, _second) = start_pair([proxied_spec(lab, 1), spec(lab, 2)]);
+        let mut client = Client::connect();
+        guest_command("dirty 2000", true);
+        wait_for_matches(&first, || client.count());
+        let heartbeats_until_next_epoch = || {
+            let (before, epoch) = (proxy.heartbeats(), first.status()["epoch"].take());
+            first.wait_status("the next epoch", |status| status["epoch"] != epoch);
+            proxy.heartbeats() - before
+        };
+        // The link itself sends fewer than ten in that time.
+        eventually("an epoch with 20 heartbeats", || {
+            (heartbeats_until_next_epoch() >= 20).then_some(())
+        });
+    });
+}
+
+#[test]
+fn peer_with_an_older_protocol_causes_a_fallback() {
+    in_guest_lab(|lab| {
+        let proxy = Proxy::before(2);
+        proxy.limit_protocol(12);
+        let (first, second) = start_pair([proxied_spec(lab, 1), spec(lab, 2)]);
+        let mut client = Client::connect();
+        wait_for_fallback(&first, "peer-release", || client.count());
+        assert_eq!(second.status()["follower"], Value::Null);
     });
 }

@@ -13,6 +13,7 @@ use crate::common::disk::{WriteVerifier, store, stored, with_disk, with_replicat
 use crate::common::engine::{Engine, behind_proxy, pc_spec, proxied_spec};
 use crate::common::eventually;
 use crate::common::kvm::{assert_runs_under_kvm, in_kvm_guest_lab};
+use crate::common::layout::with_virt_install_devices;
 use crate::common::proxy::Proxy;
 use crate::common::ram::switch_over_with_equal_ram;
 use crate::common::shell::add_to_cmdline;
@@ -48,37 +49,6 @@ fn two_vcpus_with_a_replicated_disk_and_the_devices_of_virt_install() {
         });
         Scenario::boot([first, second], [first_disk, second_disk], 2).move_and_reboot();
     });
-}
-
-fn with_virt_install_devices(mut spec: Value) -> Value {
-    let layout = include_str!("../../../test/bench/layouts/virt-install.json");
-    let folder = PathBuf::from(spec["runtime_dir"].as_str().expect("a path"));
-    let machine = &mut spec["machine"];
-    merge(machine, &serde_json::from_str(layout).expect("JSON"));
-    machine["guest_agent"]["socket"] = json!(folder.join("guest-agent.sock"));
-    machine["memory_mib"] = json!(192);
-    add_to_cmdline(
-        &mut spec,
-        "kemari.modules=xhci-pci,usbhid,hid-generic,virtio_console",
-    );
-    spec
-}
-
-/// Copies each value of `source` to the same place in `target`.
-fn merge(target: &mut Value, source: &Value) {
-    match (target, source) {
-        (Value::Object(target), Value::Object(source)) => {
-            for (key, value) in source {
-                merge(target.entry(key).or_insert(Value::Null), value);
-            }
-        }
-        (Value::Array(target), Value::Array(source)) if target.len() == source.len() => {
-            for (target, source) in target.iter_mut().zip(source) {
-                merge(target, source);
-            }
-        }
-        (target, source) => *target = source.clone(),
-    }
 }
 
 /// Two nodes and the clients of their guest. Node 1 is the primary between the steps.

@@ -30,6 +30,7 @@ mod idle;
 mod ingress_buffer;
 mod interfaces;
 mod kvm;
+mod kvm_compare;
 mod kvm_guest;
 mod kvm_internal_error;
 mod kvm_swap;

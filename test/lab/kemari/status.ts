@@ -23,6 +23,8 @@ export interface EngineStatus {
   readonly pause_us: { readonly p50: number; readonly p99: number; readonly max: number } | null;
   readonly sync_progress: { readonly percent: number } | null;
   readonly tuning: { readonly sync_mode: string; readonly freeze_timeout_ms: number };
+  readonly compare?: { readonly active: boolean; readonly fallback: string | null };
+  readonly follower?: string;
   readonly promotion_us: { readonly load: number; readonly total: number } | null;
 }
 

@@ -82,6 +82,13 @@ describe.for(['0.1.0', '0.2.0'])('from release %s', (release) => {
           await kemari(guest, secondary, 'backup', '/srv/b/first', '--incremental'),
           'complete the upgrade',
         );
+        await guest.lab.node(secondary).run(['pcs', 'resource', 'update', RESOURCE, 'sync_mode=compare']);
+        await waitFor(
+          'a fallback from compare mode',
+          async () => (await guest.engine(secondary)).compare?.fallback === 'peer-release',
+          SLOW,
+        );
+        expect(await settle()).toBe(secondary);
       }
       await upgradeNode(guest, primary, (node) => install(guest, node));
       expect(await settle()).toBe(secondary);

@@ -133,13 +133,14 @@ fn candidates_match_in_order_and_stop_at_other_protocols() {
 
 #[test]
 fn floods_end_the_comparison_within_the_memory_bound() {
+    type Flood<'a> = &'a dyn Fn(&mut Comparator, u16);
     let payload = vec![7; 60_000];
     let stream = |number: u16| Tcp::data(u32::from(number) * 60_000, &payload).packet();
     let connection = |port| {
         let segment = Tcp::data(0, b"");
         Tcp { port, ..segment }.packet()
     };
-    let floods: [&dyn Fn(&mut Comparator, u16); 3] = [
+    let floods: [Flood<'_>; 3] = [
         &|comparator, number| comparator.offer(&stream(number % 2)),
         &|comparator, number| comparator.record(&stream(number)),
         &|comparator, number| comparator.record(&connection(number)),

@@ -174,3 +174,6 @@ impl Medium for OverlaidDevice<'_> {
         self.attached.flush()
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -111,9 +111,7 @@ impl<P: Ports> Secondary<P> {
                 self.follow(engine, &header, unread_bytes)?;
             }
             FrameKind::Candidate => {
-                if let Some(following) = &mut self.following {
-                    following.offer(frame.payload);
-                }
+                (self.following.iter_mut()).for_each(|it| it.offer(frame.payload))
             }
             FrameKind::Heartbeat => {}
             FrameKind::SyncBegin => {

@@ -13,12 +13,14 @@
 mod built;
 pub mod client;
 pub mod clock;
+pub mod compare;
 pub mod disk;
 pub mod endpoint;
 pub mod engine;
 pub mod guest;
 pub mod key;
 pub mod kvm;
+pub mod layout;
 pub mod lifecycle;
 pub mod loop_device;
 pub mod outputs;
