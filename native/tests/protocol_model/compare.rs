@@ -177,12 +177,12 @@ impl Compare {
     fn act_on_secondary(&self, state: &mut State, action: Action) -> Option<()> {
         let secondary = &mut state.secondary;
         match (action, secondary.stage) {
-            (Action::SecondaryReads, stage) => match state.down.pop_front()? {
+            (Action::SecondaryReads, before) => match state.down.pop_front()? {
                 Frame::Checkpoint(epoch, history) => {
                     (secondary.epoch, secondary.replica) = (epoch, history);
                     (secondary.is_storing, secondary.stage) = (true, Stage::MustRollBack);
                     secondary.is_ahead &=
-                        !self.has(Guard::CheckpointSupersedes) && stage != Stage::Dead;
+                        !self.has(Guard::CheckpointSupersedes) && before != Stage::Dead;
                     secondary.candidates.clear();
                 }
                 Frame::Candidate(step, value) => secondary.candidates.push_back((step, value)),

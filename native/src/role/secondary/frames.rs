@@ -60,6 +60,7 @@ fn import_changes(disks: &impl Storage, header: &Header, entry: &[u8]) -> Result
 
 impl<P: Ports> Secondary<P> {
     /// Handles one frame. Returns false if none is available.
+    #[expect(clippy::too_many_lines, reason = "one arm for each kind of frame")]
     pub(super) fn handle_frame(&mut self, engine: &Engine<P>) -> Result<bool, LinkError> {
         let Some(Connection {
             link,
@@ -111,7 +112,9 @@ impl<P: Ports> Secondary<P> {
                 self.follow(engine, &header, unread_bytes)?;
             }
             FrameKind::Candidate => {
-                (self.following.iter_mut()).for_each(|it| it.offer(frame.payload))
+                if let Some(following) = &mut self.following {
+                    following.offer(frame.payload);
+                }
             }
             FrameKind::Heartbeat => {}
             FrameKind::SyncBegin => {
