@@ -34,6 +34,7 @@ use super::replication::sending::marked;
 use super::shared::{GuestIoError, Mode, Shared};
 use super::storage::{Storage, TakeOverError};
 use super::writeback::apply::replay_for_promotion;
+use super::writeback::pace::Load;
 use super::writeback::write_buffer::WriteBuffer;
 use super::writeback::writes::Writes;
 use crate::alive::Alive;
@@ -310,7 +311,7 @@ impl Storage for Disks {
     fn enable_write_through(&self, permit: &Solo) {
         let mut state = self.shared.lock();
         state.mode = Mode::Through;
-        (state.acked_epoch, state.storing) = (None, None);
+        (state.acked_epoch, state.revealed_epoch, state.storing) = (None, None, None);
         let writes = state.complete_buffer().start_writeback_of_all(permit);
         state.record_released(writes);
         drop(state);
@@ -367,6 +368,17 @@ impl Storage for Disks {
 
     fn has_buffered_flush(&self) -> bool {
         self.shared.lock().buffer.load().flushes > 0
+    }
+
+    fn epoch_limit(&self) -> Load {
+        self.shared.lock().pace.limit()
+    }
+
+    fn reveal(&self, epoch: u64) {
+        let mut state = self.shared.lock();
+        if state.buffer.charged_to_epoch() > 0 {
+            state.revealed_epoch = Some(epoch);
+        }
     }
 
     fn wants_checkpoint(&self) -> bool {

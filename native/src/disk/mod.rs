@@ -37,5 +37,6 @@ pub use replication::recognition::bitmap_for;
 pub use shared::GuestIoError;
 pub use storage::{Storage, TakeOverError};
 pub use writeback::extents::{Content, Extents};
+pub use writeback::pace::Load;
 pub use writeback::write_buffer::WriteBuffer;
 pub use writeback::writes::{Part, Segment, Writes};

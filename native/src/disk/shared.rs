@@ -77,6 +77,8 @@ pub struct State {
     pub buffer: WriteBuffer,
     /// The last acknowledged epoch, while writes are buffered.
     pub acked_epoch: Option<u64>,
+    /// The last epoch with writes that compare mode has revealed to clients before their checkpoint.
+    pub revealed_epoch: Option<u64>,
     /// Present while a backup runs.
     pub mirror: Option<Mirror>,
     /// The changes since the recent backups. It covers all released writes.
@@ -208,6 +210,7 @@ impl Shared {
                 mode: Mode::Through,
                 buffer: WriteBuffer::new(stores.len()),
                 acked_epoch: None,
+                revealed_epoch: None,
                 mirror: None,
                 changes: ChangeRecord::new(stores.len()),
                 chips: BTreeMap::new(),

@@ -12,6 +12,7 @@ use super::backend::writeback_error::WritebackError;
 use super::changes::record::ChangeRecord;
 use super::replication::copies::DiskReplicas;
 use super::shared::GuestIoError;
+use super::writeback::pace::Load;
 use super::writeback::write_buffer::WriteBuffer;
 use super::writeback::writes::Writes;
 use crate::release::{Acked, Solo};
@@ -140,6 +141,14 @@ pub trait Storage: DiskReplicas {
     fn has_buffered_flush(&self) -> bool {
         self.has_buffered_writes()
     }
+
+    /// The work after which the current epoch needs a checkpoint.
+    fn epoch_limit(&self) -> Load {
+        Load::default()
+    }
+
+    /// Records that output of the current `epoch` is leaving before its checkpoint. A backup then waits for that checkpoint.
+    fn reveal(&self, _epoch: u64) {}
 
     /// Whether the current epoch has enough buffered writes to need a checkpoint.
     fn wants_checkpoint(&self) -> bool;

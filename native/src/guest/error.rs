@@ -89,7 +89,7 @@ pub enum GuestError {
         how: String,
     },
     /// KVM could not continue to run a vCPU.
-    #[error("the guest stopped with a KVM internal error: see qemu.log and the kernel log")]
+    #[error("the guest stopped with a KVM internal error: see QEMU's log and the kernel log")]
     Internal,
     /// The state could not be loaded at promotion.
     #[error("QEMU could not load the replica's device state: {output}")]

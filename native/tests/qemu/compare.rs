@@ -1,6 +1,7 @@
 //! Compare mode: output leaves without a checkpoint once the follower has produced it too, and a failover keeps that promise.
 
 use std::fs;
+use std::net::UdpSocket;
 
 use rustix::mount::mount_bind;
 use rustix::process::Signal;
@@ -16,6 +17,7 @@ use crate::common::engine::{Engine, pc_spec, proxied_spec, signal_process, spec,
 use crate::common::layout::with_virt_install_devices;
 use crate::common::proxy::Proxy;
 use crate::common::{Lab, eventually, in_guest_lab};
+use crate::interfaces::second_bridge;
 
 fn start_plain(lab: &Lab) -> (Engine, Engine, Client) {
     let (first, second) = start_pair([1, 2].map(|node| spec(lab, node)));
@@ -233,5 +235,32 @@ fn peer_with_an_older_protocol_causes_a_fallback() {
         let mut client = Client::connect();
         wait_for_fallback(&first, "peer-release", || client.count());
         assert_eq!(second.status()["follower"], Value::Null);
+    });
+}
+
+#[test]
+fn interface_that_the_guest_leaves_down_does_not_block_the_other() {
+    in_guest_lab(|lab| {
+        second_bridge();
+        let (first, _second) = start_pair([1, 2].map(|node| {
+            let mut spec = spec(lab, node);
+            let interfaces = spec["machine"]["interfaces"].as_array_mut();
+            interfaces.expect("interfaces").push(json!({
+                "mac": "52:54:00:6b:00:02", "model": "virtio", "tap": format!("kt{node}-second"), "bridge": "br1",
+            }));
+            spec
+        }));
+        let mut client = Client::connect();
+        let socket = UdpSocket::bind("10.77.4.254:0").expect("a socket");
+        socket.set_broadcast(true).expect("allow broadcasts");
+        // Together, the rounds overfill the sockets of both guests.
+        for _ in 0..20 {
+            wait_for_matches(&first, || {
+                for _ in 0..50 {
+                    (socket.send_to(&[0; 1400], "10.77.4.255:9")).expect("send");
+                }
+                client.count();
+            });
+        }
     });
 }

@@ -15,7 +15,7 @@ const SECOND: &str = "10.77.4.10";
 /// How long to check that no output appears.
 const WATCH: Duration = Duration::from_millis(1500);
 
-fn second_bridge() {
+pub fn second_bridge() {
     for step in [
         "link add br1 type bridge forward_delay 0 mcast_snooping 0",
         "link set br1 address 02:00:00:00:00:02",

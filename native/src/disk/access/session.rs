@@ -20,7 +20,7 @@ use crate::disk::backend::buffer::Buffer;
 use crate::disk::backend::sparse::{SparseRead, read_sparse};
 use crate::disk::changes::chunk_set::ChunkSet;
 use crate::disk::replication::bitmap::chunk_bytes;
-use crate::disk::shared::{Shared, State};
+use crate::disk::shared::{Mode, Shared, State};
 use crate::disk::writeback::extents::{Content, Extents};
 
 /// The memory limit of the log.
@@ -57,8 +57,11 @@ impl<'a> Session<'a> {
         bases: &[Option<Uuid>],
         limit_bytes: usize,
     ) -> Result<Self, MirrorError> {
+        // The copy must contain every write that a client has seen complete.
+        let revealed = shared.lock().revealed_epoch;
+        let is_behind = |state: &State| state.mode == Mode::Held && state.acked_epoch < revealed;
         // One lock ensures that each write is either in the change record or in the log.
-        let mut state = shared.lock();
+        let mut state = shared.wait_while(is_behind);
         if state.mirror.is_some() {
             return Err(MirrorError::Busy);
         }

@@ -327,3 +327,27 @@ fn usage_counts_the_requests_of_each_disk() {
     };
     assert_eq!([usage(0), usage(1)], [expected(0, 0, 0), expected(1, 2, 3)]);
 }
+
+#[test]
+fn backup_waits_for_the_checkpoint_of_revealed_writes() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let disks = disks(&folder);
+    let mut contents = [vec![1; BYTES], vec![1; BYTES]];
+    disks.hold();
+    let mut random = fastrand::Rng::with_seed(1);
+    (0..9).for_each(|_| write_randomly(&disks, &mut contents, &mut random));
+    disks.reveal(1);
+    let shared = disks.shared();
+    thread::scope(|scope| {
+        let backup = scope.spawn(|| {
+            let session = Session::start(&shared, &[], LOG_BYTES).expect("start");
+            let mut copy = [vec![9; BYTES], vec![9; BYTES]];
+            while !copy_next(&session, &mut copy, u64::MAX).is_consistent {}
+            copy
+        });
+        thread::sleep(Duration::from_millis(50));
+        disks.seal(1);
+        disks.start_writeback(&acked(1));
+        assert!(backup.join().expect("the backup") == contents);
+    });
+}

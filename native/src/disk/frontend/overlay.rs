@@ -14,7 +14,13 @@ use crate::disk::backend::store::Store;
 use crate::disk::nbd::{Export, Failure};
 use crate::disk::shared::{Mode, Shared};
 use crate::disk::writeback::extents::{Content, Extents};
+use crate::disk::writeback::pace::Load;
 use crate::disk::writeback::writes::Writes;
+
+/// The overlay holds this many of the primary's epochs. The primary's limit can grow during an epoch.
+const EPOCHS_MAX: u64 = 4;
+/// The primary's limit starts at one flush and grows fastest then.
+const FLUSHES_MIN: u64 = 64;
 
 /// The writes of a follower since its last rollback.
 #[derive(Debug)]
@@ -32,6 +38,8 @@ struct State {
     writes: Option<Writes>,
     /// Lifts the limit while QEMU drains its I/O.
     is_drained: bool,
+    /// Requests block at this much work, because a promotion holds all output until the disks have stored it.
+    limit: Load,
     /// The first error that the follower has received from a disk replica.
     read_error: Option<String>,
 }
@@ -43,6 +51,7 @@ impl Overlay {
             state: Mutex::new(State {
                 writes: Some(Writes::new(shared.stores.len())),
                 is_drained: false,
+                limit: Load::default(),
                 read_error: None,
             }),
             changed: Condvar::new(),
@@ -64,16 +73,21 @@ impl Overlay {
         self.lock().read_error.clone()
     }
 
-    /// Lifts the size limit until [`Self::discard`], so that QEMU can stop.
+    /// Lifts the limits until [`Self::discard`], so that QEMU can stop.
     pub fn drain(&self) {
         self.lock().is_drained = true;
         self.changed.notify_all();
     }
 
-    /// Drops all writes. The follower must be stopped.
-    pub fn discard(&self) {
+    /// Drops all writes. The follower must be stopped. The primary's next epoch ends at the work `epoch_limit`.
+    pub fn discard(&self, epoch_limit: Load) {
         let mut state = self.lock();
         state.is_drained = false;
+        state.limit = Load {
+            flushes: (epoch_limit.flushes.saturating_mul(EPOCHS_MAX)).max(FLUSHES_MIN),
+            data_bytes: epoch_limit.data_bytes.saturating_mul(EPOCHS_MAX),
+            cleared_bytes: epoch_limit.cleared_bytes.saturating_mul(EPOCHS_MAX),
+        };
         if let Some(writes) = &mut state.writes {
             *writes = Writes::new(self.shared.stores.len());
         }
@@ -101,9 +115,12 @@ impl Overlay {
 
     /// Adds a change with `note`. Returns false without a change if the overlay is attached.
     fn add(&self, note: impl FnOnce(&mut Writes)) -> bool {
-        let is_full = |writes: &Writes| writes.charged() >= self.bound_bytes;
-        let waits =
-            |state: &mut State| !state.is_drained && state.writes.as_ref().is_some_and(is_full);
+        let waits = |state: &mut State| {
+            let is_full = |writes: &Writes| {
+                writes.charged() >= self.bound_bytes || writes.load().reaches(state.limit)
+            };
+            !state.is_drained && state.writes.as_ref().is_some_and(is_full)
+        };
         let state = self.changed.wait_while(self.lock(), waits);
         let mut state = state.unwrap_or_else(PoisonError::into_inner);
         state.writes.as_mut().map(note).is_some()

@@ -18,6 +18,15 @@ pub struct Load {
     pub cleared_bytes: u64,
 }
 
+impl Load {
+    /// Whether any kind of work has reached its `limit`.
+    pub fn reaches(self, limit: Self) -> bool {
+        self.flushes >= limit.flushes
+            || self.data_bytes >= limit.data_bytes
+            || self.cleared_bytes >= limit.cleared_bytes
+    }
+}
+
 /// The limit for one kind of work.
 #[derive(Debug, Clone)]
 struct Window {
@@ -68,9 +77,16 @@ impl Default for Pace {
 impl Pace {
     /// Whether further writes must wait for the next epoch.
     pub fn is_reached(&self, load: Load) -> bool {
-        load.flushes >= self.flushes.limit
-            || load.data_bytes >= self.data.limit
-            || load.cleared_bytes >= self.cleared.limit
+        load.reaches(self.limit())
+    }
+
+    /// The most work in one epoch.
+    pub fn limit(&self) -> Load {
+        Load {
+            flushes: self.flushes.limit,
+            data_bytes: self.data.limit,
+            cleared_bytes: self.cleared.limit,
+        }
     }
 
     /// Records that storing an epoch with `load` took `took`.

@@ -11,6 +11,7 @@ use std::os::fd::BorrowedFd;
 
 use super::time::CapturedAt;
 use crate::compare::Unmatched;
+use crate::disk::Load;
 use crate::guest::error::GuestError;
 use crate::page_set::PageSet;
 
@@ -34,9 +35,13 @@ pub trait Follower<V> {
     fn stop(&mut self) -> Result<(), GuestError>;
 
     /// Discards the disk overlay, and starts to load a device state that matches the stopped follower's RAM. On resume, its clocks
-    /// advance by the time since the capture.
-    fn request_load(&mut self, device_state: &[u8], captured: CapturedAt)
-    -> Result<(), GuestError>;
+    /// advance by the time since the capture. `disk_limit` is the most disk work in the primary's next epoch.
+    fn request_load(
+        &mut self,
+        device_state: &[u8],
+        captured: CapturedAt,
+        disk_limit: Load,
+    ) -> Result<(), GuestError>;
 
     /// Adds the pages that the stopped follower has changed since they were restored.
     fn collect_dirty(&mut self, pages: &mut PageSet) -> Result<(), GuestError>;

@@ -21,9 +21,10 @@ pub trait Network {
         true
     }
 
-    /// An upper bound of the delivered bytes that the guest has not read, including the queues' overhead for each packet.
-    fn unread_input_bytes(&self) -> usize {
-        0
+    /// For each interface, an upper bound of the delivered bytes that the guest has not read. It includes the queue's overhead
+    /// for each packet.
+    fn unread_input_bytes(&self) -> Vec<u64> {
+        Vec::new()
     }
 
     /// The receive offloads that the guest's driver accepts on an interface (`TUN_F_*` in `linux/if_tun.h`).

@@ -17,6 +17,7 @@ use crate::limits::{
 };
 use crate::link::LinkError;
 use crate::release::{Awaited, Matched};
+use crate::wire::compare::Follow;
 use crate::wire::limits::PROTOCOL_COMPARE;
 use crate::wire::{ControlKind, FrameKind, Header};
 
@@ -163,7 +164,11 @@ impl<P: Ports> Primary<P> {
                 (self.comparison).record_unmatched(Reason::PeerRelease.into(), now);
                 return Ok(());
             }
-            (link.encoder()).count(ControlKind::Follow, generation, epoch, unread_bytes);
+            let request = Follow {
+                disk_limit: self.guest.disks().epoch_limit(),
+                unread_bytes,
+            };
+            link.encoder().follow(generation, epoch, &request);
             self.comparison.run = Some(Run {
                 base: Awaited { generation, epoch },
                 offered: VecDeque::new(),
@@ -286,6 +291,7 @@ impl<P: Ports> Primary<P> {
                 found: FrameKind::Matched,
                 state: "it names packets that were not offered",
             })?;
+        self.guest.disks().reveal(self.output.next_epoch());
         self.output.release_matched(engine, &permit);
         let now = engine.now();
         for offered_at in run.offered.drain(..permit.packets()) {

@@ -76,10 +76,11 @@ impl<P: Ports> Primary<P> {
             if !matches!(self.output.mode(), Mode::Parked | Mode::Ended) {
                 self.ingress.delivered += length;
                 // The packet is dropped if the guest's queue is full.
-                self.guest
-                    .deliver(&self.packet[..length])
-                    .map_err(Fatal::Network)?;
-                if !self.forward_to_follower(engine, length) {
+                let is_queued =
+                    (self.guest.deliver(&self.packet[..length])).map_err(Fatal::Network)?;
+                // The follower must get the same input.
+                let is_withheld = !is_queued && self.comparison.is_active();
+                if !is_withheld && !self.forward_to_follower(engine, length) {
                     self.mirror(length);
                 }
             }

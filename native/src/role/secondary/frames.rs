@@ -12,7 +12,7 @@ use crate::disk::{DiskReplicas, Storage};
 use crate::fault::{Fault, is_injected};
 use crate::guest::{Devices, Memory};
 use crate::link::LinkError;
-use crate::wire::compare::decode_count;
+use crate::wire::compare::Follow;
 use crate::wire::disk_copies::decode_copies;
 use crate::wire::{ControlKind, FrameKind, Header, Step, disk_writes};
 
@@ -108,8 +108,8 @@ impl<P: Ports> Secondary<P> {
                 }
             }
             FrameKind::Follow => {
-                let unread_bytes = decode_count(frame.payload);
-                self.follow(engine, &header, unread_bytes)?;
+                let request = Follow::decode(frame.payload);
+                self.follow(engine, &header, request)?;
             }
             FrameKind::Candidate => {
                 if let Some(following) = &mut self.following {

@@ -122,11 +122,11 @@ impl Rollback {
             }
             GuestEvent::PoweredOff => Err(stopped_by_itself("powered off")),
             GuestEvent::Panicked => Err(stopped_by_itself("panicked")),
-            GuestEvent::Watchdog => Err(stopped_by_itself("missed its watchdog")),
             GuestEvent::Stopped(_) if self.request.is_none() => Err(stopped_by_itself("stopped")),
             GuestEvent::Stopped(_)
             | GuestEvent::Resumed(_)
             | GuestEvent::Reset
+            | GuestEvent::Watchdog
             | GuestEvent::CrashLoaded => Ok(()),
         }
     }

@@ -12,7 +12,7 @@ use rustix::event::epoll;
 
 use super::{Guest, StandbyQemu};
 use crate::compare::{Reason, Unmatched};
-use crate::disk::Overlay;
+use crate::disk::{Load, Overlay};
 use crate::guest::allocation::{self, Use};
 use crate::guest::error::{GuestError, call};
 use crate::guest::qemu::monitor::rollback::Rollback;
@@ -159,7 +159,12 @@ impl StartingFollower<Guest> for StandbyQemu<Parts> {
 
 impl Follower<Guest> for QemuFollower {
     fn poll(&mut self) -> Result<bool, GuestError> {
-        let is_idle = (self.parts.rollback).poll(&mut self.process.get_mut().monitor)?;
+        let guest = self.process.get_mut();
+        let is_idle = (self.parts.rollback.poll(&mut guest.monitor)).map_err(|error| {
+            // The next follower overwrites the log.
+            let (error, printed) = (report::chain(&error), guest.output.last_line());
+            GuestError::Follower(format!("{error} (QEMU: {printed})"))
+        })?;
         let read_error = self.parts.overlay.read_error();
         read_error.map_or(Ok(is_idle), |error| Err(GuestError::Follower(error)))
     }
@@ -179,9 +184,10 @@ impl Follower<Guest> for QemuFollower {
         &mut self,
         device_state: &[u8],
         captured: CapturedAt,
+        disk_limit: Load,
     ) -> Result<(), GuestError> {
         let guest = self.process.get_mut();
-        self.parts.overlay.discard();
+        self.parts.overlay.discard(disk_limit);
         guest.clock.reload(captured);
         if let Some(tracker) = &mut guest.tracker {
             // The tracker ages its working set by these calls.

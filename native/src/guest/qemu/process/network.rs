@@ -22,9 +22,9 @@ impl Network for Guest {
         self.net.has_room()
     }
 
-    fn unread_input_bytes(&self) -> usize {
-        let unread = |socket| send_queue::unread_bytes(socket).unwrap_or(0) as usize;
-        self.net.iter().map(unread).sum()
+    fn unread_input_bytes(&self) -> Vec<u64> {
+        let unread = |socket| send_queue::unread_bytes(socket).map_or(0, u64::from);
+        self.net.iter().map(unread).collect()
     }
 
     fn offloads(&self, interface: usize) -> u32 {

@@ -10,6 +10,7 @@
 
 use std::io;
 
+use crate::disk::Load;
 use crate::fault::{Fault, is_injected};
 use crate::guest::{Follower, GuestError, Vm};
 use crate::page_set::PageSet;
@@ -43,6 +44,8 @@ pub(super) enum Goal {
 
 pub(super) struct Driver<V> {
     pub(super) vm: Box<dyn Follower<V>>,
+    /// The most disk work in the primary's current epoch.
+    pub(super) disk_limit: Load,
     stage: Stage,
     /// The last load was that of the present replica, and the follower has missed nothing since.
     is_current: bool,
@@ -58,6 +61,7 @@ impl<V: Vm> Driver<V> {
         stale.fill();
         Self {
             vm,
+            disk_limit: Load::default(),
             stage: Stage::Stopped,
             is_current: false,
             stale,
@@ -141,7 +145,7 @@ impl<V: Vm> Driver<V> {
         self.restore(guest, RESTORE_TURN_PAGES);
         if goal != Goal::Wait && self.stale.is_empty() {
             let captured = (replica.captured).expect("a complete replica has a capture time");
-            self.vm.request_load(&replica.device_state, captured)?;
+            (self.vm).request_load(&replica.device_state, captured, self.disk_limit)?;
             (self.stage, self.is_current) = (Stage::Loading, true);
         }
         Ok(())

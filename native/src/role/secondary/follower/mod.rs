@@ -16,7 +16,8 @@ use crate::compare::{Reason, Unmatched};
 use crate::link::LinkError;
 use crate::role::replica::ReplicaState;
 use crate::role::{Engine, Ports};
-use crate::wire::{ControlKind, FrameKind, Header};
+use crate::wire::compare::Follow;
+use crate::wire::{FrameKind, Header};
 
 impl<P: Ports> Secondary<P> {
     /// Handles `Follow`. Starts a follower if there is none.
@@ -24,14 +25,14 @@ impl<P: Ports> Secondary<P> {
         &mut self,
         engine: &Engine<P>,
         header: &Header,
-        unread_bytes: Option<usize>,
+        request: Option<Follow>,
     ) -> Result<(), LinkError> {
         let is_in_use = |following: &Following<_>| following.is_ahead() || following.is_comparing();
         let is_expected = self.replica.state == ReplicaState::InSync
             && (header.generation, header.epoch) == (self.replica.generation, self.replica.epoch)
             && !self.following.as_ref().is_some_and(is_in_use);
-        let unread_bytes = unread_bytes.filter(|_| is_expected);
-        let unread_bytes = unread_bytes.ok_or(LinkError::UnexpectedFrame {
+        let request = request.filter(|_| is_expected);
+        let request = request.ok_or(LinkError::UnexpectedFrame {
             found: FrameKind::Follow,
             state: "no checkpoint precedes it, or its payload is invalid",
         })?;
@@ -42,7 +43,7 @@ impl<P: Ports> Secondary<P> {
             let (spec, wanted) = (&engine.spec, &self.fingerprint);
             Following::new(engine.ports.start_follower(spec, &self.guest, wanted))
         });
-        let Err(unmatched) = following.begin(unread_bytes) else {
+        let Err(unmatched) = following.begin(&request) else {
             return Ok(());
         };
         // The primary's next attempt starts another follower.
@@ -82,7 +83,7 @@ impl<P: Ports> Secondary<P> {
             && let Some(Connection { link, .. }) = &mut self.link
         {
             let (generation, epoch) = (self.replica.generation, self.replica.epoch);
-            (link.encoder()).count(ControlKind::Matched, generation, epoch, matched);
+            (link.encoder()).matched(generation, epoch, matched);
             link.flush(&[])?;
         }
         unmatched.map_or(Ok(()), |unmatched| self.send_unmatched(unmatched))

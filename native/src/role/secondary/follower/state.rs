@@ -15,6 +15,7 @@ use crate::output_buffer::PacketLog;
 use crate::report;
 use crate::role::replica::Replica;
 use crate::wire::CompleteTransaction;
+use crate::wire::compare::Follow;
 
 enum Process<V> {
     Starting(Box<dyn StartingFollower<V>>),
@@ -86,12 +87,13 @@ impl<V: Vm> Following<V> {
         }
     }
 
-    /// Starts to compare from the present replica. See [`InputQueue::rewind`] for `unread_bytes`.
-    pub(super) fn begin(&mut self, unread_bytes: usize) -> Result<(), Unmatched> {
-        match &self.process {
+    /// Starts to compare from the present replica.
+    pub(super) fn begin(&mut self, request: &Follow) -> Result<(), Unmatched> {
+        match &mut self.process {
             Process::Started(driver) if driver.is_filled() => {
                 self.comparator = Some(Comparator::default());
-                self.inputs.rewind(unread_bytes);
+                self.inputs.rewind(&request.unread_bytes);
+                driver.disk_limit = request.disk_limit;
                 Ok(())
             }
             Process::Starting(_) | Process::Started(_) => Err(Reason::Starting.into()),
@@ -120,7 +122,7 @@ impl<V: Vm> Following<V> {
     pub(in crate::role::secondary) fn push_input(&mut self, packet: &[u8]) -> bool {
         let is_queued = self.inputs.push(packet);
         if !self.is_comparing() && !self.is_ahead {
-            self.inputs.skip_all();
+            self.inputs.mark_delivered();
         }
         is_queued || !self.is_comparing()
     }
@@ -146,9 +148,8 @@ impl<V: Vm> Following<V> {
         let Process::Started(driver) = &self.process else {
             return (None, None);
         };
-        // Neither the opening of the disks nor room in the follower's socket is an event.
-        let must_poll = self.is_comparing()
-            && (!driver.is_following() || self.inputs.waiting().next().is_some());
+        // The opening of the disks is not an event.
+        let must_poll = self.is_comparing() && !driver.is_following();
         let timeout = if driver.is_busy(self.goal(true)) {
             Some(Duration::ZERO)
         } else {
@@ -197,8 +198,11 @@ impl<V: Vm> Following<V> {
         };
         driver.advance(goal, (guest, replica), &mut self.packet)?;
         if driver.is_following() {
-            let deliver = |packet: &[u8]| driver.vm.deliver(packet);
-            self.inputs.deliver(deliver).map_err(network_error)?;
+            for packet in self.inputs.waiting() {
+                // A full socket drops the packet, so that an interface that the guest does not read blocks no other.
+                driver.vm.deliver(packet).map_err(network_error)?;
+            }
+            self.inputs.mark_delivered();
         }
         let counts = driver.is_following() || is_injected(Fault::KeepFollowerOutput);
         for _ in 0..PACKETS_PER_TURN {

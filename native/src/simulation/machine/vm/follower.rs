@@ -10,6 +10,7 @@ use std::rc::Rc;
 
 use super::{SimulatedVm, verdict};
 use crate::compare::{Reason, Unmatched};
+use crate::disk::Load;
 use crate::disk::Writes;
 use crate::fault::{Fault, rarely};
 use crate::guest::{CapturedAt, Follower, GuestError, StartingFollower};
@@ -174,7 +175,12 @@ impl Follower<SimulatedVm> for SimulatedFollower {
         self.dies_once_in(rarely(10, Fault::PromoteWithoutFollower, 1))
     }
 
-    fn request_load(&mut self, device_state: &[u8], _: CapturedAt) -> Result<(), GuestError> {
+    fn request_load(
+        &mut self,
+        device_state: &[u8],
+        _: CapturedAt,
+        _: Load,
+    ) -> Result<(), GuestError> {
         assert_eq!(self.state, State::Stopped);
         let mut oracle = self.world.oracle.borrow_mut();
         oracle.check_medium(device_state, &self.medium);
