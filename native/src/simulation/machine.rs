@@ -77,11 +77,9 @@ pub(super) struct Machine {
 }
 
 /// Inverse probability of a power-off. Faults that need a power-off make it more likely.
-fn power_off_interval(world: &World) -> usize {
-    // A follower needs a long-lived guest.
-    let usually = if world.compare.is_some() { 40 } else { 6 };
+fn power_off_interval() -> usize {
     rarely(
-        rarely(usually, Fault::ResumePoweredOffGuest, 1),
+        rarely(6, Fault::ResumePoweredOffGuest, 1),
         Fault::SyncPoweredOffGuest,
         1,
     )
@@ -157,7 +155,7 @@ impl Machine {
                     self.send(world);
                 }
             }
-            _ if !world.fault_free.get() && world.one_in(power_off_interval(world)) => {
+            _ if !world.fault_free.get() && world.one_in(power_off_interval()) => {
                 world.trace(|| format!("guest {:?} powers itself off", self.at));
                 self.running = false;
                 self.ended = true;

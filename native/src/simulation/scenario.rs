@@ -1,5 +1,6 @@
 //! Runs one seed: random steps and faults, then a fault-free phase in which the cluster must recover.
 
+mod compare;
 mod switchover;
 
 use std::rc::Rc;
@@ -61,10 +62,10 @@ struct Scenario {
 
 impl Scenario {
     fn run(&mut self) -> Result<(), Violation> {
-        // A follower starts only after the initial sync.
-        for _ in 0..self.world.compare.map_or(STEPS, |_| 4 * STEPS) {
-            self.step();
-            self.check()?;
+        if self.world.compare.is_some() {
+            self.run_compare_episodes()?;
+        } else {
+            self.run_steps(STEPS)?;
         }
         self.world.trace(|| "all faults are repaired".to_owned());
         self.world.network.borrow_mut().heal();
@@ -90,6 +91,13 @@ impl Scenario {
                 invariant: Invariant::Progress,
                 message: format!("the cluster did not recover: {owner:?}"),
             }
+        })
+    }
+
+    fn run_steps(&mut self, count: usize) -> Result<(), Violation> {
+        (0..count).try_for_each(|_| {
+            self.step();
+            self.check()
         })
     }
 

@@ -15,8 +15,8 @@ use crate::fault::{Fault, INJECTED};
 /// The default seed range. The suite `models` runs more.
 const SEEDS: Range<u64> = 0..1_000;
 
-/// The default seed range in compare mode.
-const COMPARE_SEEDS: Range<u64> = FIRST_COMPARE_SEED..FIRST_COMPARE_SEED + 1000;
+/// A seed in compare mode takes about as long as this many others.
+const COMPARE_SEED_COST: u64 = 4;
 
 /// Runs one seed. An engine panic counts as a violation.
 pub(super) fn run_seed(seed: u64, traced: bool) -> Result<Tally, Violation> {
@@ -93,7 +93,9 @@ fn invariants_hold_for_all_seeds() {
 
 #[test]
 fn invariants_hold_in_compare_mode() {
-    let tally = assert_no_violation(COMPARE_SEEDS);
+    let seeds = requested_seeds().unwrap_or(SEEDS);
+    let count = SEEDS.end.max(seeds.end - seeds.start) / COMPARE_SEED_COST;
+    let tally = assert_no_violation(FIRST_COMPARE_SEED..FIRST_COMPARE_SEED + count);
     assert!(tally.packets_matched > 0 && tally.follower_promotions > 0);
 }
 
