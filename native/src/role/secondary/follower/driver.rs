@@ -93,6 +93,12 @@ impl<V: Vm> Driver<V> {
         self.is_current = false;
     }
 
+    /// Stops a follower that is ahead, and waits for that. The promotion may still be refused afterwards.
+    pub(super) fn stop(&mut self) -> Result<(), GuestError> {
+        self.stage = Stage::Stopped;
+        self.vm.stop()
+    }
+
     /// Records the pages that `transaction` changes in the replica (I5).
     pub(super) fn note_pages(&mut self, transaction: CompleteTransaction<'_>) {
         let index = |page: u64| usize::try_from(page).expect("checked against the guest's RAM");

@@ -233,7 +233,7 @@ impl<V: Vm> Following<V> {
     pub(super) fn stop(&mut self) {
         self.interrupt();
         if let Process::Started(driver) = &mut self.process
-            && let Err(error) = driver.vm.stop()
+            && let Err(error) = driver.stop()
         {
             self.fail(&error);
         }
