@@ -161,8 +161,12 @@ export class ProtectedGuest {
   }
 
   /** Returns the supervisor logs of all nodes, including powered-off ones. */
-  async supervisorLogs(): Promise<string> {
-    const path = `/var/log/kemari/${this.resource}.log`;
+  supervisorLogs(): Promise<string> {
+    return this.#logs('log');
+  }
+
+  async #logs(suffix: string): Promise<string> {
+    const path = `/var/log/kemari/${this.resource}.${suffix}`;
     // A node that never ran the resource has no log.
     const read = (name: string) => readFile(this.lab.onDisk(name, path), 'utf8').catch(() => '');
     return (await Promise.all(this.lab.machines.map(read))).join('');
@@ -175,7 +179,7 @@ export class ProtectedGuest {
 
   /** Counts the promotions that resumed the follower of compare mode, on all nodes. */
   async followerPromotions(): Promise<number> {
-    return (await this.supervisorLogs()).split('promoted the follower').length - 1;
+    return (await this.#logs('engine.log')).split('promoted the follower').length - 1;
   }
 
   /** Counts the promotions that booted the guest, on all nodes. */

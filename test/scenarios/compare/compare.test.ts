@@ -6,6 +6,7 @@ import { WriteVerifier } from '../../lab/traffic/write-verifier.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { startTraffic, useProtectedGuest } from '../hooks.js';
 import { SLOW, kemari, outputOf } from '../operations/disk-commands.js';
+import { installRemoteShell, verifyFrom } from '../operations/remote-shell.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 import { IMAGE, createImages, cutPower } from '../upgrade/procedure.js';
 
@@ -16,6 +17,7 @@ let guest: ProtectedGuest;
 beforeAll(async () => {
   guest = await ProtectedGuest.hosts();
   await createImages(guest);
+  await installRemoteShell(guest);
   await guest.create({ disk: { source: IMAGE } }, { disk_mode: 'replicated' });
 });
 useProtectedGuest(() => guest);
@@ -67,7 +69,7 @@ test('a backup, a verification, a resize and a switchover work while the pair co
   await startTraffic(guest);
   const verifier = await WriteVerifier.open(guest.lab, 'file', { pause_s: 0.05 });
   outputOf(await kemari(guest, await comparing(), 'backup', '/srv/backup', '--json'));
-  outputOf(await kemari(guest, await comparing(), 'verify', '--json'));
+  outputOf(await verifyFrom(guest, await comparing(), '--json'));
   outputOf(await kemari(guest, await comparing(), 'resize', 'vda', '3G', '--json'));
   const target = guest.other(await comparing());
   await guest.lab.node(target).run(moveCommand(RESOURCE, target), SLOW);

@@ -1,42 +1,28 @@
 // Finds a damaged disk replica with `kemari verify`, and recovers with `kemari invalidate`.
 import { beforeAll, expect, test } from 'vitest';
 import { INTERFACES } from '../../lab/networks.js';
-import type { ExecResult } from '../../lab/place.js';
 import { VERIFIER_DISK_SIZE, WriteVerifier } from '../../lab/traffic/write-verifier.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { useProtectedGuest } from '../hooks.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 import { SLOW, expectRefusal, kemari, outputOf, pcsResource } from './disk-commands.js';
+import { installRemoteShell, verifyFrom } from './remote-shell.js';
 
 const IMAGE = '/var/lib/vm1.img';
 const DAMAGED_AT = 400 << 20;
-/** Replaces ssh, because the test nodes run no sshd. It passes the command and its streams through FIFOs. */
-const RSH = `printf '%s\\n' "$2" >"/srv/$1.command"; cat "/srv/$1.out" & exec cat >"/srv/$1.in"`;
 
 let guest: ProtectedGuest;
 const shell = (node: string, line: string) => guest.lab.node(node).run(['bash', '-c', line], SLOW);
 
 beforeAll(async () => {
   guest = await ProtectedGuest.hosts();
-  for (const node of guest.lab.nodes)
-    await shell(node, `truncate -s ${VERIFIER_DISK_SIZE} ${IMAGE}; mkfifo /srv/${node}.{command,in,out}`);
-  await guest.lab.node('n1').run(['tee', '/srv/rsh'], { input: RSH });
+  for (const node of guest.lab.nodes) await shell(node, `truncate -s ${VERIFIER_DISK_SIZE} ${IMAGE}`);
+  await installRemoteShell(guest);
   await guest.create({ disk: { source: IMAGE } }, { disk_mode: 'replicated' });
 });
 useProtectedGuest(() => guest);
 
-async function verify(primary: string, ...more: string[]): Promise<ExecResult> {
-  const peer = guest.other(primary);
-  const served = shell(
-    peer,
-    `read -r line </srv/${peer}.command; sh -c "$line" >/srv/${peer}.out </srv/${peer}.in`,
-  );
-  const [result] = await Promise.all([
-    kemari(guest, primary, 'verify', '--rsh', 'sh /srv/rsh', ...more),
-    served,
-  ]);
-  return result;
-}
+const verify = (primary: string, ...more: string[]) => verifyFrom(guest, primary, ...more);
 
 test('verify finds a damaged block while the guest writes, and invalidate repairs it', async () => {
   const primary = await guest.primary();
