@@ -12,13 +12,25 @@ import { writeStory } from './timeline.js';
 const STEPS_MAX = 9999;
 
 const wanted = await parseArguments(process.argv.slice(2));
-const { seed, minutes = Infinity, steps = STEPS_MAX, from, disk, fault, admin, pacemaker, json } = wanted;
+const {
+  seed,
+  minutes = Infinity,
+  steps = STEPS_MAX,
+  from,
+  disk,
+  fault,
+  admin,
+  compare,
+  pacemaker,
+  json,
+} = wanted;
 const end_ms = Date.now() + minutes * 60_000;
 const last = from + steps - 1;
 /** The command that reproduces this run. */
 const command = [
   `npm run chaos -- --seed ${seed}`,
   ...(admin ? ['--admin'] : []),
+  ...(compare ? ['--compare'] : []),
   ...(pacemaker === '2.1' ? [] : [`--pacemaker ${pacemaker}`]),
   ...(disk === undefined ? [] : [`--disk ${disk}`]),
   ...(fault === '' ? [] : [`--fault ${JSON.stringify(fault)}`]),
