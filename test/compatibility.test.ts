@@ -73,7 +73,7 @@ describe.for(RELEASES)('release %s', (release) => {
         codes: codes.map(([code]) => code),
       };
       for (const kind of ['switches', 'options', 'codes'] as const)
-        expect(present[kind], before.name).toEqual(expect.arrayContaining<unknown>(before[kind]));
+        expect(present[kind], before.name).toEqual(expect.arrayContaining([...before[kind]]));
       const required = (list: readonly { required: boolean }[]) => list.filter((one) => one.required).length;
       expect(positionals.length, before.name).toBeGreaterThanOrEqual(before.arguments.length);
       expect(required(positionals), before.name).toBeLessThanOrEqual(required(before.arguments));

@@ -378,7 +378,9 @@ impl Oracle {
         self.replicas[node] = Some(held);
         self.compare(node, held, report.ram);
         let timeline = self.timeline(held.at.timeline);
-        timeline.held = Some(timeline.held.unwrap_or(0).max(held.at.number));
+        // A pending `EnterSolo` must not make the oracle forget how far a follower has come.
+        let known = timeline.held.or(timeline.before_solo);
+        timeline.held = Some(known.unwrap_or(0).max(held.at.number));
         let seen = timeline.seen;
         if seen > held.at.number {
             let message = format!(

@@ -49,7 +49,8 @@ impl Oracle {
     /// Records that the follower on `node` has repeated the packets up to `at`.
     pub(in crate::simulation) fn followed(&mut self, node: usize, at: Moment) {
         self.followers.faithful[node] = at.number;
-        if let Some(held) = &mut self.timeline(at.timeline).held {
+        let timeline = self.timeline(at.timeline);
+        for held in timeline.held.iter_mut().chain(&mut timeline.before_solo) {
             *held = at.number.max(*held);
         }
     }
