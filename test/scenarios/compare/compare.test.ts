@@ -70,7 +70,7 @@ test('a backup, a verification, a resize and a switchover work while the pair co
   const verifier = await WriteVerifier.open(guest.lab, 'file', { pause_s: 0.05 });
   outputOf(await kemari(guest, await comparing(), 'backup', '/srv/backup', '--json'));
   outputOf(await verifyFrom(guest, await comparing(), '--json'));
-  outputOf(await kemari(guest, await comparing(), 'resize', 'vda', '3G', '--json'));
+  expect((await kemari(guest, await comparing(), 'resize', 'vda', '3G')).exit_code).toBe(0);
   const target = guest.other(await comparing());
   await guest.lab.node(target).run(moveCommand(RESOURCE, target), SLOW);
   await guest.promotedOn(target);
