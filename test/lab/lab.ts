@@ -193,7 +193,8 @@ export class Lab {
         const online = status.nodes.filter((node) => node.online && !node.pending).map((node) => node.name);
         return status.quorate && this.nodes.every((name) => online.includes(name));
       },
-      { timeout_ms },
+      // In the emulated dom0, frequent polling would take most of the CPU.
+      { timeout_ms, interval_ms: this.settings.xen ? 2000 : 100 },
     );
   }
 

@@ -29,6 +29,8 @@ export interface LabSettings {
   readonly own_clocks: boolean;
   /** The Debian release of the nodes, built by debian/build.sh. Defaults to the host system. */
   readonly debian: string | undefined;
+  /** The cluster runs in dom0. Its nodes may use Xen, and a power failure destroys their domains. */
+  readonly xen: boolean;
 }
 
 export interface LabOptions {
@@ -51,6 +53,7 @@ export interface LabOptions {
   consensus_ms?: number;
   own_clocks?: boolean;
   debian?: string | undefined;
+  xen?: boolean;
 }
 
 /** Applies the defaults. */
@@ -60,10 +63,10 @@ export function labSettings(options: LabOptions = {}): LabSettings {
   const spare_nodes = options.spare_nodes ?? 0;
   const consensus_ms = options.consensus_ms ?? (nodes + spare_nodes === 2 ? 150 : Math.round(token_ms * 1.2));
   const boot_delay_ms = token_ms + consensus_ms + 1800;
-  const { token_coefficient_ms = 650, own_clocks = false, debian } = options;
+  const { token_coefficient_ms = 650, own_clocks = false, debian, xen = false } = options;
   const { links = 1, qdevice = false, qdevice_timeout_ms = 10_000, fence_duration_s = 0 } = options;
   return {
-    ...{ nodes, spare_nodes, own_clocks, debian, qdevice, qdevice_timeout_ms, fence_duration_s },
+    ...{ nodes, spare_nodes, own_clocks, debian, xen, qdevice, qdevice_timeout_ms, fence_duration_s },
     ...{ token_ms, token_coefficient_ms, consensus_ms, boot_delay_ms },
     rings: links === 2 ? ['ring', 'ring1'] : ['ring'],
   };

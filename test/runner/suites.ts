@@ -184,12 +184,14 @@ export const LONG_SUITES: readonly Suite[] = [
   },
   {
     name: 'xen',
-    description: 'The engine on Xen, with and without PV drivers, in an emulated host VM',
+    description:
+      'Guests on Xen, with and without PV drivers, and a failover under Pacemaker, in an emulated host VM',
     packages: ['debootstrap', 'e2fsprogs', 'xz-utils'],
     images: ['host-vm-xen'],
-    memory_mib: 3600,
+    memory_mib: 4600,
     qemu: modules('xen'),
     xen: true,
+    vitest: [scenarios('xen')],
   },
   {
     name: 'models',

@@ -1,8 +1,8 @@
 #!/bin/bash
 # PID 1 of a test node, in private mount, UTS, IPC, PID and network namespaces. SIGKILL simulates a power failure.
-# usage: boot.sh NODE DISK NODE-NUMBER
+# usage: boot.sh NODE DISK NODE-NUMBER [xen]
 set -eu
-node=$1 disk=$2 number=$3
+node=$1 disk=$2 number=$3 hypervisor=${4:-}
 here=$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")
 
 hostname "$node"
@@ -16,8 +16,14 @@ done
 # Shared storage.
 mkdir -p "$disk/../store"
 mount --bind "$disk/../store" /srv
-# Volatile file systems.
+# Volatile file systems. In dom0, all nodes keep the connection to the same xenstored.
+[ "$hypervisor" != xen ] || mount --mkdir --bind /run/xenstored "$disk/xenstored"
 mount -t tmpfs -o mode=755 tmpfs /run
+if [ "$hypervisor" = xen ]; then
+	mount --mkdir --move "$disk/xenstored" /run/xenstored
+	mount -t xenfs xenfs /proc/xen
+	mkdir /run/xen
+fi
 mount -t tmpfs -o mode=1777 tmpfs /dev/shm
 # Give all processes on the node an adjustable wall clock.
 if [ -e "$disk/../wall-clock.so" ]; then

@@ -34,7 +34,7 @@ await buildSwitch();
 listen((guest, node) => {
   record(`hears ${guest}`, node);
 });
-const nodes = names.map((name) => new LabNode(name, { run, boot }));
+const nodes = names.map((name) => new LabNode(name, { run, boot }, settings.xen));
 const controller = new PowerController(nodes, settings.boot_delay_ms, record);
 
 function serve(socket: Socket): void {

@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { NETWORKS, nodeNumber, type Network } from '../networks.js';
 import { setLinks, wireNode } from './network.js';
 import { childOf, inNamespaceOf } from './processes.js';
+import { destroyDomains } from './xen.js';
 
 /** The maximum wait for links to go down. Fencing depends only on the kill that follows. */
 const LINKS_TIMEOUT_MS = 1000;
@@ -27,13 +28,15 @@ interface Running {
 export class LabNode {
   readonly name: string;
   readonly #paths: NodePaths;
+  readonly #hasXen: boolean;
   readonly #disconnected = new Set<Network>();
   #running: Running | undefined;
   #wasOn = false;
 
-  constructor(name: string, paths: NodePaths) {
+  constructor(name: string, paths: NodePaths, hasXen: boolean) {
     this.name = name;
     this.#paths = paths;
+    this.#hasXen = hasXen;
   }
 
   get isOn(): boolean {
@@ -55,7 +58,13 @@ export class LabNode {
         ...['netns', 'exec', this.name],
         ...['unshare', '--mount', '--propagation', 'private', '--uts', '--ipc', '--pid', '--fork'],
         ...['--kill-child=SIGKILL', '--mount-proc'],
-        ...[this.#paths.boot, this.name, disk, String(nodeNumber(this.name))],
+        ...[
+          this.#paths.boot,
+          this.name,
+          disk,
+          String(nodeNumber(this.name)),
+          ...(this.#hasXen ? ['xen'] : []),
+        ],
       ],
       { stdio: ['ignore', console.fd, console.fd] },
     );
@@ -85,6 +94,7 @@ export class LabNode {
     process.kill(running.init, 'SIGKILL');
     await ended;
     this.#running = undefined;
+    if (this.#hasXen) await destroyDomains(this.name);
   }
 
   /** Stops or continues every process of the host. Its links stay up. */
