@@ -9,6 +9,7 @@ import { FIELDS } from './report/fields.js';
 import { FULL, QUICK } from './settings.js';
 import { SITE } from './site/run.js';
 import { VERSUS } from './versus/run.js';
+import { XEN } from './xen/run.js';
 
 const MEASURES = {
   engine: NAMES,
@@ -18,6 +19,7 @@ const MEASURES = {
   kvm: KVM.map(({ name }) => name),
   site: SITE.map(({ name }) => name),
   versus: VERSUS,
+  xen: XEN.map(({ name }) => name),
 };
 
 describe('benchmark arguments', () => {

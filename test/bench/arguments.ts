@@ -1,11 +1,11 @@
-// The command line: npm run bench [-- --agent|--cluster|--density|--kvm|--site|--versus] [--quick] [--json] [--only NAME]... [--sync-mode MODE]
+// The command line: npm run bench [-- --agent|--cluster|--density|--kvm|--site|--versus|--xen] [--quick] [--json] [--only NAME]... [--sync-mode MODE]
 import { FULL, QUICK, QUICK_VERSUS, type Settings } from './settings.js';
 
 export const SYNC_MODES = ['event', 'interval', 'adaptive'] as const;
 export type SyncMode = (typeof SYNC_MODES)[number];
 
-/** Selects protection overhead, agent overhead, failover time, many VMs, KVM event counts, the conditions of a real site or the comparison with peers. */
-export type Subject = 'engine' | 'agent' | 'cluster' | 'density' | 'kvm' | 'site' | 'versus';
+/** Selects protection overhead, agent overhead, failover time, many VMs, KVM event counts, the conditions of a real site, the comparison with peers or the pause on Xen. */
+export type Subject = 'engine' | 'agent' | 'cluster' | 'density' | 'kvm' | 'site' | 'versus' | 'xen';
 
 export interface Arguments {
   readonly settings: Settings;
@@ -49,13 +49,14 @@ export function parseArguments(
     else if (word === '--kvm') subject = 'kvm';
     else if (word === '--site') subject = 'site';
     else if (word === '--versus') subject = 'versus';
+    else if (word === '--xen') subject = 'xen';
     else if (word === '--only') only.push(left.shift());
     else if (word === '--sync-mode') {
       const value = oneOf(word, left.shift(), SYNC_MODES);
       sync_mode = SYNC_MODES.find((mode) => mode === value);
     } else {
       throw new UsageError(
-        `unknown argument ${word}; usage: npm run bench [-- --quick] [--json] [--only NAME]... [--sync-mode MODE] [--agent|--cluster|--density|--kvm|--site|--versus]`,
+        `unknown argument ${word}; usage: npm run bench [-- --quick] [--json] [--only NAME]... [--sync-mode MODE] [--agent|--cluster|--density|--kvm|--site|--versus|--xen]`,
       );
     }
   }

@@ -5,6 +5,7 @@
 // npm run bench -- --versus [--quick] [--json] [--only NAME]: comparison with COLO and VirtualDomain.
 // npm run bench -- --density [--quick] [--json] [--only NAME]: the cost of idle VMs, and concurrent initial syncs.
 // npm run bench -- --site [--quick] [--json] [--only NAME]: slow and sparse disks, large guests and a distant secondary.
+// npm run bench -- --xen [--quick] [--json] [--only NAME]: the checkpoint pause on Xen, compared with xl remus.
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { cpus } from 'node:os';
 import { join } from 'node:path';
@@ -32,6 +33,7 @@ import { Testbed } from './testbed/testbed.js';
 import { plotComparisons } from './versus/plot.js';
 import { VERSUS, measureVersus } from './versus/run.js';
 import { comparisonTable } from './versus/table.js';
+import { XEN, measureXen, rerunInDom0 } from './xen/run.js';
 
 const OUTPUT = join(PROJECT, 'cache/bench');
 
@@ -44,6 +46,7 @@ const MEASURES: Readonly<Record<Subject, readonly string[]>> = {
   kvm: KVM.map(({ name }) => name),
   site: SITE.map(({ name }) => name),
   versus: VERSUS,
+  xen: XEN.map(({ name }) => name),
 };
 
 function parseArgumentsOrExit(): Arguments {
@@ -61,6 +64,11 @@ const reporter = new Reporter();
 if (wanted.subject === 'kvm' && !hasKvm() && !isInHostVm()) {
   reporter.say('KVM cannot boot Linux on this machine; starting the host VM');
   process.exit(await rerunInHostVm(fileURLToPath(import.meta.url), process.argv.slice(2)));
+}
+if (wanted.subject === 'xen' && !isInHostVm()) {
+  await warnWhenBusy();
+  reporter.say('starting the Xen host VM');
+  process.exit(await rerunInDom0(fileURLToPath(import.meta.url), process.argv.slice(2)));
 }
 const started_ms = Date.now();
 let place: Lab | Testbed | undefined;
@@ -146,6 +154,7 @@ async function measure(): Promise<Run> {
   place = testbed;
   if (wanted.subject === 'site') return await measureSite(testbed, wanted, reporter);
   if (wanted.subject === 'versus') return await measureVersus(testbed, wanted, reporter);
+  if (wanted.subject === 'xen') return await measureXen(testbed, wanted, reporter);
   return await (wanted.subject === 'kvm' ? measureKvm : measureAll)(testbed, wanted, reporter);
 }
 

@@ -30,6 +30,8 @@ export interface Settings {
   readonly contention_ms: number;
   /** Replies in the warm-up of a KVM benchmark, and checkpoints in its measurement. */
   readonly kvm_epochs: number;
+  /** Checkpoints per round of a Xen benchmark. */
+  readonly xen_checkpoints: number;
   /** The number of VMs in the density benchmarks. */
   readonly density_guests: number;
   /** The sampling period for idle VMs. It must be a multiple of the supervisor's longest interval, 30 s. */
@@ -54,6 +56,7 @@ export const FULL: Settings = {
   moves: 20,
   contention_ms: 600_000,
   kvm_epochs: 100,
+  xen_checkpoints: 15,
   density_guests: 10,
   density_idle_ms: 120_000,
 };
@@ -75,6 +78,7 @@ export const QUICK: Settings = {
   moves: 4,
   contention_ms: 30_000,
   kvm_epochs: 30,
+  xen_checkpoints: 3,
   density_guests: 10,
   density_idle_ms: 30_000,
 };

@@ -73,6 +73,8 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
           ? withGuests([], ['build'])
           : withGuests(HOST_VM.packages, ['build', ...HOST_VM.images], HOST_VM.memory_mib);
       }
+      if (args.includes('--xen'))
+        return withGuests(HOST_VM.packages, ['build', 'host-vm-xen'], HOST_VM.memory_mib);
       // Ten small guests, each with two instances.
       if (args.includes('--density')) return withGuests(CLUSTER, ['build'], 7000);
       // A protected Debian guest of 1 GiB, its replica, and an unprotected guest.

@@ -47,7 +47,7 @@ const inMs = (us: Microseconds): Pause => ({
 });
 
 /** Returns the engine's pause statistics for a window. Throws if it has no checkpoint. */
-export function pausesOf({ status }: Window): Pauses {
+export function pausesOf({ status }: Pick<Window, 'status'>): Pauses {
   const { pause_us, pause_parts_us } = status;
   if (!pause_us || !pause_parts_us) throw new Error('no checkpoint occurred during the measurement');
   const parts = PARTS.map((part) => [part, inMs(pause_parts_us[part])] as const);

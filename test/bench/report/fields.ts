@@ -2,6 +2,7 @@
 import { DENSITY_FIELDS, DENSITY_FIELD_NAMES } from '../density/fields.js';
 import { SITE_FIELDS, SITE_FIELD_NAMES } from '../site/fields.js';
 import { RATIOS, VERSUS_FIELDS, VERSUS_FIELD_NAMES } from '../versus/fields.js';
+import { XEN_FIELDS, XEN_FIELD_NAMES } from '../xen/fields.js';
 
 export interface Field {
   readonly name: FieldName;
@@ -77,6 +78,7 @@ export const FIELD_NAMES = [
   ...DENSITY_FIELD_NAMES,
   ...SITE_FIELD_NAMES,
   ...VERSUS_FIELD_NAMES,
+  ...XEN_FIELD_NAMES,
 ] as const;
 export type FieldName = (typeof FIELD_NAMES)[number];
 
@@ -308,6 +310,7 @@ export const FIELDS: readonly Field[] = [
   ...DENSITY_FIELDS,
   ...SITE_FIELDS,
   ...VERSUS_FIELDS,
+  ...XEN_FIELDS,
 ];
 
 /** The names of all benchmarks that produce a metric. */
