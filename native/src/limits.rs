@@ -217,10 +217,12 @@ pub const XEN_POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub const XEN_COUNT_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a booting Xen guest has to announce that it takes suspend requests. It then gets them anyway.
 pub const SUSPEND_FEATURE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a Xen guest has to accept a suspend request. The engine then withdraws the request and tries again later.
-pub const SUSPEND_ACCEPT_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a Xen guest has to suspend after it has accepted the request. Linux gives up on a busy task after 20 s.
-pub const SUSPEND_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long the event loop waits for a Xen guest to suspend itself. The request then stays pending, and the loop continues.
+pub const SUSPEND_WAIT: Duration = Duration::from_secs(3);
+/// The age at which a pending suspend request is repeated. Linux gives up on a busy task after 20 s.
+pub const SUSPEND_TIMEOUT: Duration = Duration::from_secs(25);
+/// How long a Xen guest may postpone a save before the save fails. This covers the start of its PV drivers during a boot.
+pub const POSTPONED_SAVE_TIMEOUT_MS: u32 = 60_000;
 /// Delay before the next attempt to save a guest that was not ready.
 pub const SAVE_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// How long the primary waits for a test restore. The peer may have to start QEMU first.

@@ -166,9 +166,10 @@ int kemari_xen_find(struct connection *xen, const char *name)
 	return found;
 }
 
-static int has_value(struct connection *xen, xs_transaction_t transaction, const char *path, const char *wanted)
+/* Returns 1 if the node exists and has the wanted value. */
+int kemari_xen_has_value(struct connection *xen, const char *path, const char *wanted)
 {
-	char *value = xs_read(xen->store, transaction, path, NULL);
+	char *value = xs_read(xen->store, XBT_NULL, path, NULL);
 	int is_equal;
 
 	if (!value)
@@ -178,37 +179,12 @@ static int has_value(struct connection *xen, xs_transaction_t transaction, const
 	return is_equal;
 }
 
-/* Returns 1 if the node exists and has the wanted value. */
-int kemari_xen_has_value(struct connection *xen, const char *path, const char *wanted)
-{
-	return has_value(xen, XBT_NULL, path, wanted);
-}
-
 /* Removes the node if the value is NULL. */
 int kemari_xen_write(struct connection *xen, const char *path, const char *value)
 {
 	if (!value)
 		return xs_rm(xen->store, XBT_NULL, path) || errno == ENOENT ? 0 : failure();
 	return xs_write(xen->store, XBT_NULL, path, value, strlen(value)) ? 0 : failure();
-}
-
-/* Empties the node if it has the wanted value, in one transaction. Returns 1 if it did. */
-int kemari_xen_take_value(struct connection *xen, const char *path, const char *wanted)
-{
-	for (;;) {
-		xs_transaction_t transaction = xs_transaction_start(xen->store);
-		int taken;
-
-		if (transaction == XBT_NULL)
-			return failure();
-		taken = has_value(xen, transaction, path, wanted);
-		if (taken == 1 && !xs_write(xen->store, transaction, path, "", 0))
-			taken = failure();
-		if (xs_transaction_end(xen->store, transaction, taken != 1) || taken < 0)
-			return taken;
-		if (errno != EAGAIN)
-			return failure();
-	}
 }
 
 /* ---- Run control */

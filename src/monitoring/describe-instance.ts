@@ -59,7 +59,7 @@ const suspendModes = new Map([
   ],
   [
     'unavailable',
-    'UNAVAILABLE: no checkpoint is possible until the guest has booted; if this lasts, see docs/xen.md',
+    'UNAVAILABLE: the guest is booting or does not answer suspend requests; if this lasts, run kemari reset and boot Linux with nopv (see docs/xen.md)',
   ],
 ]);
 

@@ -6,6 +6,7 @@ use serde::Deserialize;
 
 use super::check::reject;
 use super::{AccelPreference, CdromBus, Disk, DiskBus, InterfaceModel, Machine, Spec, SpecError};
+use crate::limits::POSTPONED_SAVE_TIMEOUT_MS;
 
 /// The longest domain name. xl makes file names from it.
 const DOMAIN_NAME_MAX_BYTES: usize = 128;
@@ -29,6 +30,13 @@ pub struct XenHost {
     pub library: PathBuf,
     /// Path of `xl`.
     pub xl: PathBuf,
+    /// How long the guest may leave suspend requests unanswered before the checkpoint fails.
+    #[serde(default = "default_suspend_timeout_ms")]
+    pub suspend_timeout_ms: u32,
+}
+
+fn default_suspend_timeout_ms() -> u32 {
+    POSTPONED_SAVE_TIMEOUT_MS
 }
 
 /// The guest-visible settings of an HVM domain.

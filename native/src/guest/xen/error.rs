@@ -38,6 +38,11 @@ pub enum XenError {
     /// The vCPUs did not stop.
     #[error("the Xen domain did not stop because an I/O request is pending: see qemu.log")]
     StopTimeout,
+    /// The guest uses PV interfaces and does not follow suspend requests.
+    #[error(
+        "the Xen guest has not suspended itself for a checkpoint within {0} s: if it has hung, run kemari reset; otherwise boot Linux with nopv (see docs/xen.md)"
+    )]
+    NoSuspend(u64),
     /// The guest has memory that the layout does not cover.
     #[error(
         "the guest has moved memory to the address {0:#x}, which Kemari cannot replicate: reboot the guest without PCI reallocation"

@@ -14,9 +14,7 @@ use super::layout::Layout;
 use super::saved_state::Resumption;
 use crate::guest::Suspend;
 use crate::guest::error::{GuestError, call};
-use crate::limits::{
-    QMP_TIMEOUT, SUSPEND_ACCEPT_TIMEOUT, SUSPEND_FEATURE_TIMEOUT, SUSPEND_TIMEOUT,
-};
+use crate::limits::{QMP_TIMEOUT, SUSPEND_FEATURE_TIMEOUT, SUSPEND_TIMEOUT, SUSPEND_WAIT};
 use crate::sys::xen::{Domain, DomainState, Shutdown};
 
 /// The longest wait between two heartbeats or checks of the domain. Xen signals only a suspend.
@@ -61,8 +59,8 @@ pub(super) struct Vcpus {
     takes_requests: bool,
     /// When the guest was first seen to use PV interfaces.
     paravirtual_since: Option<Instant>,
-    /// The guest has ignored the last request.
-    is_unresponsive: bool,
+    /// The time of a request that the guest has not followed yet.
+    requested_at: Option<Instant>,
     /// The size of the domain in pages.
     pages: usize,
 }
@@ -75,7 +73,7 @@ impl Vcpus {
             ending: None,
             takes_requests: false,
             paravirtual_since: None,
-            is_unresponsive: false,
+            requested_at: None,
             pages: 0,
         }
     }
@@ -119,7 +117,7 @@ impl Vcpus {
     pub(super) fn method(&self) -> Suspend {
         match self.kind {
             Kind::Plain => Suspend::Transparent,
-            Kind::Paravirtual if self.takes_requests && !self.is_unresponsive => {
+            Kind::Paravirtual if self.takes_requests && self.requested_at.is_none() => {
                 Suspend::Cooperative
             }
             Kind::Loader | Kind::Paravirtual => Suspend::Unavailable,
@@ -172,8 +170,11 @@ impl Vcpus {
         let Some(shutdown) = state.shutdown else {
             return;
         };
-        self.stop.get_or_insert(cause);
+        let stop = *self.stop.get_or_insert(cause);
         match shutdown {
+            Shutdown::Suspend if stop == Stop::Cooperative => {
+                (self.requested_at, self.takes_requests) = (None, true);
+            }
             Shutdown::Suspend => {}
             Shutdown::PowerOff => self.end(Ending::PowerOff),
             Shutdown::Reboot => self.end(Ending::Reboot),
@@ -188,8 +189,8 @@ impl Vcpus {
         domain: &Domain,
         should_wait: &mut dyn FnMut(Instant) -> bool,
     ) -> Result<(), GuestError> {
-        if self.is_unresponsive {
-            // The guest may have followed an earlier request after all.
+        if self.requested_at.is_some() {
+            // The guest may have followed the pending request.
             self.query(domain, Stop::Cooperative)?;
         }
         if self.stop.is_some() {
@@ -211,10 +212,12 @@ impl Vcpus {
     /// Whether [`Self::request_suspend`] has a chance. Old Linux kernels follow requests without announcing that.
     pub(super) fn may_take_requests(&self) -> bool {
         let has_booted = |since: Instant| since.elapsed() >= SUSPEND_FEATURE_TIMEOUT;
-        self.takes_requests || self.paravirtual_since.is_some_and(has_booted)
+        let is_pending = |since: Instant| since.elapsed() < SUSPEND_TIMEOUT;
+        (self.takes_requests || self.paravirtual_since.is_some_and(has_booted))
+            && !self.requested_at.is_some_and(is_pending)
     }
 
-    /// Asks the running guest to suspend itself, and waits until it has stopped or the request has timed out.
+    /// Asks the running guest to suspend itself, and waits briefly for that. [`Self::observe`] detects a later suspend.
     pub(super) fn request_suspend(
         &mut self,
         domain: &Domain,
@@ -222,23 +225,11 @@ impl Vcpus {
     ) -> Result<(), GuestError> {
         let (xen, path) = (domain.connection(), control(domain, "shutdown"));
         (xen.write(&path, Some("suspend"))).map_err(call("writing to xenstore"))?;
-        let (began, mut is_accepted) = (Instant::now(), false);
-        while !self.wait(domain, Stop::Cooperative)? {
+        let began = Instant::now();
+        self.requested_at = Some(began);
+        while !self.wait(domain, Stop::Cooperative)? && began.elapsed() < SUSPEND_WAIT {
             on_wait();
-            if !is_accepted && began.elapsed() >= SUSPEND_ACCEPT_TIMEOUT {
-                // The guest accepts a request by emptying the node, so only one of the two can succeed.
-                is_accepted =
-                    !(xen.take_value(&path, "suspend")).map_err(call("writing to xenstore"))?;
-                if !is_accepted {
-                    break;
-                }
-            }
-            if began.elapsed() >= SUSPEND_TIMEOUT {
-                break;
-            }
         }
-        self.is_unresponsive = self.stop.is_none();
-        self.takes_requests |= !self.is_unresponsive;
         Ok(())
     }
 

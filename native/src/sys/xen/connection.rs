@@ -77,15 +77,6 @@ impl Connection {
         Ok(check(result)? == 1)
     }
 
-    /// Empties the node atomically if it has `value`. Returns whether it did.
-    pub fn take_value(&self, path: &str, value: &str) -> io::Result<bool> {
-        let (path, value) = (CString::new(path)?, CString::new(value)?);
-        // SAFETY: the handle is open, and both strings are NUL-terminated.
-        let result =
-            unsafe { (self.library.take_value)(self.handle, path.as_ptr(), value.as_ptr()) };
-        Ok(check(result)? == 1)
-    }
-
     /// Sets the node to `value`, or removes it with its children if there is no value.
     pub fn write(&self, path: &str, value: Option<&str>) -> io::Result<()> {
         let (path, value) = (CString::new(path)?, value.map(CString::new).transpose()?);

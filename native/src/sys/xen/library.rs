@@ -62,7 +62,6 @@ functions! {
     find: unsafe extern "C" fn(Handle, *const c_char) -> c_int,
     has_value: unsafe extern "C" fn(Handle, *const c_char, *const c_char) -> c_int,
     write: unsafe extern "C" fn(Handle, *const c_char, *const c_char) -> c_int,
-    take_value: unsafe extern "C" fn(Handle, *const c_char, *const c_char) -> c_int,
     attach: unsafe extern "C" fn(Handle, u32, usize, usize) -> c_int,
     clear_event: unsafe extern "C" fn(Handle) -> c_int,
     state: unsafe extern "C" fn(Handle, u32, *mut RawState) -> c_int,

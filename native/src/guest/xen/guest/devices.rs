@@ -16,7 +16,7 @@ use crate::guest::xen::instance::Instance;
 use crate::guest::xen::saved_state::{Resumption, SavedState};
 use crate::guest::xen::vcpus::{Ending, Kind};
 use crate::guest::{AfterSave, CapturedAt, Devices, GuestEvent, SaveReadiness, Suspend};
-use crate::limits::{DEVICE_STATE_MAX_BYTES, QMP_TIMEOUT, SAVE_RETRY_INTERVAL};
+use crate::limits::{DEVICE_STATE_MAX_BYTES, QMP_TIMEOUT};
 use crate::sys::xen::Domain;
 
 /// Poll interval while an abandoned save finishes.
@@ -30,8 +30,6 @@ pub(super) struct Save {
     context_bytes: usize,
     qemu: Vec<u8>,
     qemu_bytes: usize,
-    /// When to try again after a postponed save.
-    retry_at: Option<Instant>,
 }
 
 impl Save {
@@ -46,7 +44,6 @@ impl Save {
             context_bytes: 0,
             qemu: vec![0; DEVICE_STATE_MAX_BYTES],
             qemu_bytes: 0,
-            retry_at: None,
         })
     }
 
@@ -70,7 +67,7 @@ impl Devices for Guest {
     }
 
     fn delays_save(&self) -> bool {
-        self.save.retry_at.is_some_and(|at| Instant::now() < at)
+        self.postponement.lasts(Instant::now())
     }
 
     fn prepare_save(&mut self, on_wait: &mut dyn FnMut()) -> Result<SaveReadiness, GuestError> {
@@ -83,13 +80,17 @@ impl Devices for Guest {
             None => vcpus.resumption() != Resumption::Boot,
         };
         if is_ready {
-            self.save.retry_at = None;
+            self.postponement.end();
             self.events.push_back(GuestEvent::Stopped(unix_time()));
             return Ok(SaveReadiness::Ready(began.elapsed()));
         }
+        if vcpus.ending().is_some() {
+            // The time until the new domain exists does not count against the guest.
+            self.postponement.end();
+        }
         // A guest that is paused until the next checkpoint must run too. It would otherwise never get ready.
         self.run()?;
-        self.save.retry_at = Some(Instant::now() + SAVE_RETRY_INTERVAL);
+        self.postponement.extend(began, Instant::now())?;
         Ok(SaveReadiness::Postponed)
     }
 

@@ -4,6 +4,7 @@ mod devices;
 mod memory;
 mod network;
 mod pauses;
+mod postponement;
 mod run_control;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -12,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use self::devices::Save;
 use self::pauses::Pauses;
+use self::postponement::Postponement;
 use super::device_model::Services;
 use super::instance::Instance;
 use super::layout::Layout;
@@ -46,6 +48,7 @@ pub struct Guest {
     /// The role waits for the result of a drive change.
     has_drive_request: bool,
     save: Save,
+    postponement: Postponement,
     pauses: Pauses,
     poll_due: Instant,
     count_due: Instant,
@@ -79,6 +82,9 @@ impl Guest {
         let now = Instant::now();
         Ok(Self {
             save: Save::new(&instance.domain)?,
+            postponement: Postponement::new(
+                spec.xen.as_ref().map_or(0, |xen| xen.suspend_timeout_ms),
+            ),
             instance,
             services,
             spec,

@@ -54,6 +54,7 @@ impl RunControl for Guest {
             on_wait,
         )?;
         self.is_ending_reported = false;
+        self.postponement.end();
         if was_tracked {
             self.start_dirty_log()?;
             self.is_all_dirty = true;
@@ -98,8 +99,9 @@ impl RunControl for Guest {
         let instance = &mut self.instance;
         // A kept mapping would hold on to memory that a balloon driver returns.
         (instance.capture).set_stable_size(instance.vcpus.stable_size());
-        // The guest may have followed a suspend request that had timed out.
-        if self.should_run && instance.vcpus.is_stopped() {
+        // The guest may have followed a pending suspend request when the role no longer wants a save.
+        if self.should_run && instance.vcpus.is_stopped() && !self.postponement.expects_attempt(now)
+        {
             self.run()?;
         }
         Ok(())
