@@ -35,13 +35,16 @@ fn recorded(Node(_, socket): &Node) -> Value {
 }
 
 fn back_up(Node(_, socket): &Node, image: &Path) {
-    back_up_from(socket, image);
+    back_up_from(socket, &[image]);
 }
 
-/// Copies the only disk of the engine with this `disks.sock`.
-pub fn back_up_from(socket: &Path, image: &Path) {
+/// Copies the disks of the engine with this `disks.sock`.
+pub fn back_up_from(socket: &Path, images: &[&Path]) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kemari-engine"));
-    command.args(["backup", "--socket"]).args([socket, image]);
+    command
+        .args(["backup", "--socket"])
+        .arg(socket)
+        .args(images);
     let child = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn();
     let mut child = child.expect("start the backup");
     // The end of input would cancel the backup.

@@ -49,6 +49,11 @@ pub struct Traffic {
 impl Traffic {
     /// Connects as soon as the guest is up.
     pub fn start() -> Self {
+        Self::with_pause(Duration::from_millis(1))
+    }
+
+    /// Like [`Self::start`]. The pause after each answer leaves CPU time for the engines.
+    pub fn with_pause(pause: Duration) -> Self {
         let stream = connect(7000);
         let (answers, stop) = (
             Arc::new(AtomicU64::new(0)),
@@ -60,7 +65,7 @@ impl Traffic {
                 Arc::clone(&answers),
                 Arc::clone(&stop),
             );
-            move || match exchange_requests(&stream, &answers, &stop) {
+            move || match exchange_requests(&stream, &answers, &stop, pause) {
                 Err(_) if stop.load(Ordering::Relaxed) => Ok(()),
                 outcome => outcome,
             }
@@ -124,6 +129,7 @@ fn exchange_requests(
     mut stream: &TcpStream,
     answers: &AtomicU64,
     stop: &AtomicBool,
+    pause: Duration,
 ) -> Result<(), String> {
     let mut lines = BufReader::new(stream);
     let (mut asked, mut answered, mut counter, mut line) = (0, 0, None, String::new());
@@ -151,8 +157,7 @@ fn exchange_requests(
         }
         (answered, counter) = (answered + 1, Some(value));
         answers.store(answered, Ordering::Relaxed);
-        // Leave CPU time for the engines.
-        thread::sleep(Duration::from_millis(1));
+        thread::sleep(pause);
     }
     Ok(())
 }

@@ -5,7 +5,7 @@ use std::fs;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::{domain_name, domain_of, in_xen_lab, with_xen, xen_spec, xl};
+use super::{domain_name, domain_of, in_xen_lab, library, with_xen, xen_spec, xl};
 use crate::common::disk::{store, with_disk};
 use crate::common::engine::{Engine, bare_spec, signal_process, wait_gone};
 use crate::common::{eventually, in_lab};
@@ -28,6 +28,20 @@ fn missing_library_is_reported_with_its_package() {
         let message = record["message"].as_str().expect("a message");
         assert!(
             message.contains("install kemari-xen") && message.contains("absent.so"),
+            "{message}"
+        );
+    });
+}
+
+#[test]
+fn library_of_another_release_is_reported_with_the_running_xen() {
+    in_xen_lab(|lab| {
+        let other = library().with_file_name("libkemari_xen-other-release.so");
+        let (code, record) = exit_of(Engine::spawn(&with_xen(bare_spec(lab, 1), 1, &other)));
+        assert_eq!((code, &record["code"]), (Some(3), &json!("no-xen")));
+        let message = record["message"].to_string();
+        assert!(
+            message.contains("not built for the running Xen 4."),
             "{message}"
         );
     });
@@ -110,6 +124,11 @@ fn guest_in_its_firmware_is_reset_and_forced_off_while_protected_and_keeps_its_d
         first.wait_status("a checkpoint of it", |now| {
             now["epoch"].as_u64() > status["epoch"].as_u64()
         });
+        assert_eq!(second.log_count("test restore passed"), 0);
+        assert_eq!(
+            second.log_count("format check of the device state passed"),
+            1
+        );
         assert_eq!(
             first.log_count("was lost") + second.log_count("was lost"),
             0

@@ -3,16 +3,16 @@
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
 use super::ram::{VIDEO, switch_over_with_equal_ram};
-use super::{domain_of, in_xen_lab, xen_spec};
+use super::{domain_of, in_xen_lab, xen_spec, xl};
 use crate::backup::back_up_from;
 use crate::common::client::{Traffic, guest_command};
 use crate::common::disk::{WriteVerifier, store, stored, with_disk, with_replicated_disk};
-use crate::common::engine::{Engine, behind_proxy};
+use crate::common::engine::{Engine, behind_proxy, plain};
 use crate::common::lifecycle::{cold_boot, kill, protect, reboot};
 use crate::common::proxy::Proxy;
 use crate::common::shell::{add_to_cmdline, run};
@@ -20,13 +20,17 @@ use crate::common::sniffer::Sniffer;
 use crate::common::{Lab, eventually};
 use crate::output_commit::acks_are_withheld;
 
+/// Shortens the wait for a guest that has hung.
+const SUSPEND_TIMEOUT_MS: u32 = 9000;
+
 /// The specification of each node, and the image that it writes to.
 type Nodes = [(Value, PathBuf); 2];
 
 fn nodes(lab: &Lab, is_replicated: bool, cmdline: &str, configure: impl Fn(&mut Value)) -> Nodes {
     let shared = store(lab);
     [1, 2].map(|node| {
-        let spec = behind_proxy(xen_spec(lab, node), node);
+        // The emulator needs minutes for the encryption, which the proxy doubles. The other Xen tests use TLS.
+        let spec = behind_proxy(plain(xen_spec(lab, node)), node);
         let (mut spec, image) = if is_replicated {
             with_replicated_disk(spec, lab, node)
         } else {
@@ -34,6 +38,7 @@ fn nodes(lab: &Lab, is_replicated: bool, cmdline: &str, configure: impl Fn(&mut 
         };
         // The proxy can parse only uncompressed output frames.
         spec["tuning"]["compression"] = json!("off");
+        spec["xen"]["suspend_timeout_ms"] = json!(SUSPEND_TIMEOUT_MS);
         add_to_cmdline(&mut spec, cmdline);
         spec["machine"]["disks"][0]["name"] = json!("xvda");
         configure(&mut spec["machine"]);
@@ -54,7 +59,8 @@ fn guest_without_pv_drivers_with_virtio_devices_and_one_vcpu() {
         let cmdline = "nopv kemari.modules=virtio_scsi,sd_mod kemari.ledger=/dev/sda";
         let nodes = nodes(lab, false, cmdline, |machine| {
             machine["devices"] = json!([{"driver": "virtio-scsi-pci", "virtio": "legacy"}]);
-            machine["disks"][0]["bus"] = json!("scsi");
+            let disk = &mut machine["disks"][0];
+            (disk["name"], disk["bus"]) = (json!("sda"), json!("scsi"));
             machine["rng"] = json!({"source": "urandom"});
             machine["video"] =
                 json!({"memory_mib": 8, "firmware": "/usr/share/seabios/vgabios-stdvga.bin"});
@@ -80,11 +86,8 @@ const PV_DRIVERS: &str = "kemari.modules=xen-netfront,xen-blkfront kemari.ledger
 #[test]
 fn guest_with_pv_drivers_with_twin_devices_and_one_vcpu() {
     in_xen_lab(|lab| {
-        survives_every_stage(
-            lab,
-            &nodes(lab, false, PV_DRIVERS, with_twins),
-            "cooperative",
-        );
+        let nodes = nodes(lab, false, PV_DRIVERS, with_twins);
+        survives_every_stage(lab, &nodes, "cooperative");
     });
 }
 
@@ -101,6 +104,19 @@ fn guest_with_pv_drivers_with_pv_devices_and_two_vcpus() {
     });
 }
 
+#[test]
+fn guest_with_pv_drivers_that_stops_suspending_fails_over() {
+    in_xen_lab(|lab| {
+        let [(one, _), (two, _)] = &nodes(lab, false, PV_DRIVERS, with_twins);
+        let _proxies = [1, 2].map(Proxy::before);
+        let (first, second) = boot_protected(one, two);
+        let mut clients = Clients::connect(one, 0);
+        hang(first, &mut clients);
+        second.promote("hot", 2).expect("hot");
+        clients.check();
+    });
+}
+
 /// The clients of one boot.
 struct Clients {
     traffic: Traffic,
@@ -111,7 +127,7 @@ struct Clients {
 impl Clients {
     fn connect(spec: &Value, confirmed: usize) -> Self {
         Self {
-            traffic: Traffic::start(),
+            traffic: Traffic::with_pause(Duration::from_millis(60)),
             writes: WriteVerifier {
                 confirmed,
                 ..WriteVerifier::open()
@@ -138,9 +154,8 @@ fn survives_every_stage(lab: &Lab, [(one, _), (two, image)]: &Nodes, suspend: &s
     let began = Instant::now();
     let stage = |name: &str| println!("{:5.1} s  {name}", began.elapsed().as_secs_f64());
     let (proxies, sniffer) = ([1, 2].map(Proxy::before), Sniffer::new());
-    let first = cold_boot(one, 1);
+    let (first, second) = boot_protected(one, two);
     stage("booted");
-    let second = protect(&first, two);
     let mut clients = Clients::connect(one, 0);
     clients.check();
     let status = first.wait_status(suspend, |status| status["suspend"] == suspend);
@@ -175,13 +190,12 @@ fn survives_every_stage(lab: &Lab, [(one, _), (two, image)]: &Nodes, suspend: &s
 
     let first = protect(&second, one);
     clients.check();
-    let backup = lab.folder().join("backup");
-    back_up_from(&runtime_dir(two).join("disks.sock"), &backup);
-    assert_eq!(stored(&backup), clients.writes.confirmed);
+    assert_eq!(stored(&back_up(lab, two)), clients.writes.confirmed);
     stage("rejoined");
 
     let video = (!one["machine"]["video"].is_null()).then_some(&VIDEO);
-    switch_over_with_equal_ram(&second, &first, &proxies[0], 3, video);
+    let ram_mib = serde_json::from_value(one["machine"]["memory_mib"].clone()).expect("a size");
+    switch_over_with_equal_ram(&second, &first, &proxies[0], 3, ram_mib, video);
     first.wait_state("protected");
     clients.check();
     stage("switched over");
@@ -218,6 +232,50 @@ fn survives_every_stage(lab: &Lab, [(one, _), (two, image)]: &Nodes, suspend: &s
     second.stop();
     assert_eq!((domain_of(2), stored(image)), (None, confirmed));
     stage("powered off");
+}
+
+/// A guest with two vCPUs boots while it is protected. Any other guest gets its replica after the boot.
+fn boot_protected(one: &Value, two: &Value) -> (Engine, Engine) {
+    let early = (one["machine"]["vcpus"] == 2).then(|| Engine::start(two));
+    let first = cold_boot(one, 1);
+    let second = early.unwrap_or_else(|| Engine::start(two));
+    first.wait_state("protected");
+    (first, second)
+}
+
+/// Backs up all disks, and returns the copy of the first.
+fn back_up(lab: &Lab, spec: &Value) -> PathBuf {
+    let disks = spec["machine"]["disks"].as_array().expect("a list").len();
+    let copies = ["backup", "boot-backup"].map(|name| lab.folder().join(name));
+    let images = copies.each_ref().map(PathBuf::as_path);
+    back_up_from(&runtime_dir(spec).join("disks.sock"), &images[..disks]);
+    images[0].to_owned()
+}
+
+/// Stops the guest of node 1, which then follows no suspend request. A late suspend gives a checkpoint. Without one, the engine
+/// must give up, so that node 2 can take over.
+fn hang(mut engine: Engine, clients: &mut Clients) {
+    let domain = domain_of(1).expect("a domain").to_string();
+    let warnings = || engine.log_count("waits for the Xen guest to suspend itself");
+    let before = warnings();
+    xl(&["pause", &domain]);
+    engine.wait_status("a pending request", |status| {
+        status["suspend"] == "unavailable"
+    });
+    assert_eq!(warnings(), before + 1);
+    xl(&["unpause", &domain]);
+    clients.check();
+
+    xl(&["pause", &domain]);
+    assert_eq!(engine.wait_exit().code(), Some(4));
+    let last = engine.last_line();
+    assert!(
+        last.contains("has not suspended itself for a checkpoint within 9 s"),
+        "{last}"
+    );
+    eventually("the domain is destroyed", || {
+        domain_of(1).is_none().then_some(())
+    });
 }
 
 fn runtime_dir(spec: &Value) -> &Path {

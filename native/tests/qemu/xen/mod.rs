@@ -16,7 +16,6 @@ use crate::common::shell::add_to_cmdline;
 use crate::common::{Lab, OnDrop, in_guest_lab, skip};
 
 const XL: &str = "/usr/sbin/xl";
-const RAM_MIB: usize = 128;
 
 /// Like [`in_guest_lab`], but skips the test outside dom0.
 fn in_xen_lab(test: impl FnOnce(&Lab) + Send) {
@@ -25,17 +24,20 @@ fn in_xen_lab(test: impl FnOnce(&Lab) + Send) {
         return skip("this host does not run Xen; run `npm run test:long -- xen`");
     }
     in_guest_lab(|lab| {
-        let _report = OnDrop(|| {
-            if std::thread::panicking() {
-                print_logs(lab);
-            }
-        });
+        let _report = OnDrop(|| print_logs(lab));
         test(lab);
     });
 }
 
 fn print_logs(lab: &Lab) {
-    for file in ["n1/qemu.log", "n1/xl.log", "n2/qemu.log", "n2/xl.log"] {
+    for file in [
+        "n1/log",
+        "n1/qemu.log",
+        "n1/xl.log",
+        "n2/log",
+        "n2/qemu.log",
+        "n2/xl.log",
+    ] {
         let text = std::fs::read_to_string(lab.folder().join(file)).unwrap_or_default();
         println!("--- {file}\n{text}");
     }
@@ -77,7 +79,6 @@ fn with_xen(mut spec: Value, node: u8, library: &std::path::Path) -> Value {
     let machine = &mut spec["machine"];
     machine["qemu"] = json!("/usr/libexec/xen-qemu-system-i386");
     (machine["accel"], machine["cpu"]) = (json!("xen"), json!("host"));
-    machine["memory_mib"] = json!(RAM_MIB);
     // QEMU's emulator crashes a guest whose RDTSCP is intercepted.
     machine["xen"] = json!({"pv_devices": false, "tsc_mode": "native"});
     spec
@@ -97,9 +98,9 @@ fn xen_spec(lab: &Lab, node: u8) -> Value {
         &format!("kemari.shell=1 tsc=reliable tsc_early_khz={khz}"),
     );
     // Both engines and the guest share one emulated CPU, so frequent checkpoints would starve the guest.
-    spec["tuning"]["paused_max_percent"] = json!(30);
+    spec["tuning"]["paused_max_percent"] = json!(50);
     spec["limits"]["max_epoch_age_ms"] = json!(2000);
     spec["limits"]["max_epoch_bytes"] = json!(64 << 20);
-    spec["limits"]["ack_timeout_ms"] = json!(5000);
+    spec["limits"]["ack_timeout_ms"] = json!(3000);
     spec
 }

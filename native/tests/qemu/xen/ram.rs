@@ -7,12 +7,15 @@ use kemari_engine::limits::PAGE_BYTES;
 use kemari_engine::sys::xen::Mapping;
 use serde_json::json;
 
-use super::{RAM_MIB, connect, domain_of};
+use super::{connect, domain_of};
 use crate::common::engine::Engine;
 use crate::common::eventually;
 use crate::common::proxy::Proxy;
 
-const RAM: Range<usize> = 0..RAM_MIB << 8;
+/// The frames below 4 GiB that Xen leaves to devices.
+const HOLE: Range<usize> = 0xf_0000..0x10_0000;
+/// The frames that are compared at once.
+const CHUNK: usize = 4096;
 /// The ACPI tables. The guest never changes them.
 const FIRMWARE: Range<usize> = 0xf_c000..0xf_c100;
 /// The start of video memory, which holds the text screen, in a machine without the Xen platform device.
@@ -45,6 +48,23 @@ fn differing(ours: &Frames, theirs: &Frames) -> Vec<usize> {
     frames.map(|(&frame, _)| frame).collect()
 }
 
+/// Returns the frames of node 2's RAM that differ on node 1.
+fn compare_ram(mib: usize) -> Vec<usize> {
+    let (mut different, mut populated, pages) = (Vec::new(), 0, mib << 8);
+    for first in (0..pages).step_by(CHUNK) {
+        let start = first + if first < HOLE.start { 0 } else { HOLE.len() };
+        let frames = start..start + CHUNK.min(pages - first);
+        let ours = read(2, frames.clone());
+        different.extend(differing(&ours, &read(1, frames)));
+        populated += ours.len();
+    }
+    assert!(
+        populated > pages - 256,
+        "only {populated} frames have memory"
+    );
+    different
+}
+
 /// Switches over from node 2 to node 1, and compares RAM while the guest is stopped on both. `proxy` must be in front of node 1.
 /// A replica gets the frames outside RAM only at its promotion, so those in `constant` are compared afterwards.
 pub fn switch_over_with_equal_ram(
@@ -52,6 +72,7 @@ pub fn switch_over_with_equal_ram(
     target: &Engine,
     proxy: &Proxy,
     generation: u64,
+    ram_mib: usize,
     constant: Option<&Range<usize>>,
 ) {
     let outside = |node| {
@@ -66,23 +87,16 @@ pub fn switch_over_with_equal_ram(
     // The source would time out and destroy its domain during the comparison.
     source.suspend();
     target.wait_state("handed-over");
-    let (ours, theirs, before) = (read(2, RAM), read(1, RAM), outside(2));
+    let (mut different, before) = (compare_ram(ram_mib), outside(2));
     let shared_info = connect().state_of(domain_of(2).expect("a domain"));
     let shared_info = shared_info.expect("query the domain").shared_info_frame;
     source.signal(rustix::process::Signal::CONT);
-    assert!(
-        ours.len() > RAM.len() - 256,
-        "only {} frames have memory",
-        ours.len()
-    );
-    let mut different = differing(&ours, &theirs);
     // Xen updates the clocks in the shared info page without logging that. The resuming guest maps a new page.
     different.retain(|&frame| frame != shared_info);
     assert!(
         different.is_empty(),
-        "{} of {} frames differ: {:x?}",
+        "{} frames differ: {:x?}",
         different.len(),
-        ours.len(),
         &different[..different.len().min(16)]
     );
 
