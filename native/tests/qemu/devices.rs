@@ -99,7 +99,7 @@ fn uefi_guest_without_nvram_survives_failover() {
 }
 
 /// Returns a stable screenshot. Takes the VNC port from the log, because an exiting QEMU may still hold the default.
-fn screen(engine: &Engine) -> Screen {
+pub fn screen(engine: &Engine) -> Screen {
     let message = engine.logged("VNC server is listening", "place");
     let port = message.as_str().and_then(|place| place.rsplit(' ').next());
     let port: u16 = port.and_then(|port| port.parse().ok()).expect("a port");

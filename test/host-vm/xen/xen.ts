@@ -10,7 +10,7 @@ export function inXenHostVm(command: readonly string[], options: readonly string
 
 /** The command line that runs a Rust test binary in dom0. Append the binary's arguments. */
 export function cargoTestInXenHostVm(target: readonly string[]): string[] {
-  const options = ['--kernel', 'xen', '--slowdown', '8', '--timeout', '14400'];
+  const options = ['--kernel', 'xen', '--slowdown', '4', '--timeout', '14400'];
   return ['bash', join(PROJECT, 'test/host-vm/cargo-test.sh'), ...target, ...options, '--'];
 }
 

@@ -3,7 +3,7 @@ import { copyFile, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { makeSyncKey } from '../../../src/config/sync-key.js';
-import { guestCmdline, xenLibrary } from '../../host-vm/xen/xen.js';
+import { guestCmdline } from '../../host-vm/xen/xen.js';
 import { domainPath } from '../../lab/kemari/domain.js';
 import { SYNC_KEY } from '../../lab/kemari/install.js';
 import type { Lab } from '../../lab/lab.js';
@@ -44,12 +44,11 @@ const domainXml = (cmdline: string) => `<domain type='xen'>
 `;
 
 /**
- * Installs Kemari and the guest in dom0, before the cluster starts. Each node sees these files through its own overlay.
+ * Installs Kemari's packages and the guest in dom0, before the cluster starts. Each node sees these files through its own overlay.
  * The nodes then share the pages of the programs, so the emulator translates their code only once.
  */
-export async function installInDom0(): Promise<void> {
-  await execa('bash', [join(PROJECT, 'packaging/install.sh')]);
-  await copyFile(xenLibrary(), '/usr/lib/kemari/libkemari_xen.so');
+export async function installInDom0(packages: readonly string[]): Promise<void> {
+  await execa('dpkg', ['--force-unsafe-io', '--install', ...packages]);
   await mkdir('/etc/kemari', { recursive: true });
   await makeSyncKey(SYNC_KEY, false);
   await writeFile(domainPath(RESOURCE), domainXml(await guestCmdline('nopv', GUEST_ADDRESS)));

@@ -1,8 +1,10 @@
-// Runs in dom0. Cuts the power of the primary under Pacemaker, while one client writes to the guest's disk and another
+// Runs in dom0 and installs the packages that its arguments name.
+// Cuts the power of the primary under Pacemaker, while one client writes to the guest's disk and another
 // counts. Fails if a connection breaks or a write is lost. Prints its other observations as JSON, and progress to stderr.
 import { mkdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { execa } from 'execa';
+import type { Finding } from '../../../src/doctor/finding.js';
 import { isInHostVm } from '../../host-vm/host-vm.js';
 import { configureFencing } from '../../lab/fencing.js';
 import { ask } from '../../lab/kemari/guest-shell.js';
@@ -44,6 +46,15 @@ async function protectedAfter(guest: ProtectedGuest, times: number): Promise<str
 async function countDomains(primary: string, secondary: string) {
   const { stdout } = await execa('xl', ['list']);
   return { primary: domainsOf(primary, stdout).length, secondary: domainsOf(secondary, stdout).length };
+}
+
+/** The verdicts of `kemari doctor` that concern Xen. Its other findings describe the emulated host. */
+async function xenVerdicts(lab: Lab, node: string): Promise<string[]> {
+  const { stdout } = await lab.exec(node, ['kemari', 'doctor', '--json']);
+  const findings = JSON.parse(stdout) as Finding[];
+  for (const { verdict, about, says } of findings) say(`doctor: ${verdict}: ${about}: ${says}`);
+  const own = findings.filter(({ about }) => about.startsWith('Xen'));
+  return own.map(({ verdict, about }) => `${about.replace(` on ${node}`, '')}: ${verdict}`);
 }
 
 async function scenario(lab: Lab): Promise<unknown> {
@@ -90,6 +101,7 @@ async function scenario(lab: Lab): Promise<unknown> {
     hot_promotions: await guest.hotPromotions(),
     // Device interrupts keep the counter going even if the guest has lost its timers.
     sleep: await ask(lab, SHELL_PORT, 'busybox sleep 1; echo awake'),
+    doctor: await xenVerdicts(lab, secondary),
     domains_after_power_cut,
     domains_at_end: await countDomains(primary, secondary),
   };
@@ -108,7 +120,7 @@ async function saveLogs(lab: Lab): Promise<void> {
 if (!isInHostVm())
   throw new Error('this program changes /usr and /etc; run it with: npm run test:long -- xen');
 say('installing Kemari');
-await installInDom0();
+await installInDom0(process.argv.slice(2));
 say('starting the cluster');
 const lab = await Lab.up({ xen: true });
 try {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use super::boot_disk::boot_from_disk;
 use super::ram::{VIDEO, switch_over_with_equal_ram};
 use super::{domain_of, in_xen_lab, xen_spec, xl};
 use crate::backup::back_up_from;
@@ -17,7 +18,8 @@ use crate::common::lifecycle::{cold_boot, kill, protect, reboot};
 use crate::common::proxy::Proxy;
 use crate::common::shell::{add_to_cmdline, run};
 use crate::common::sniffer::Sniffer;
-use crate::common::{Lab, eventually};
+use crate::common::{Lab, eventually, pc_image};
+use crate::devices::screen;
 use crate::output_commit::acks_are_withheld;
 
 /// Shortens the wait for a guest that has hung.
@@ -56,7 +58,7 @@ fn with_twins(machine: &mut Value) {
 #[test]
 fn guest_without_pv_drivers_with_virtio_devices_and_one_vcpu() {
     in_xen_lab(|lab| {
-        let cmdline = "nopv kemari.modules=virtio_scsi,sd_mod kemari.ledger=/dev/sda";
+        let cmdline = "nopv vt.global_cursor_default=0 kemari.modules=virtio_scsi,sd_mod kemari.ledger=/dev/sda";
         let nodes = nodes(lab, false, cmdline, |machine| {
             machine["devices"] = json!([{"driver": "virtio-scsi-pci", "virtio": "legacy"}]);
             let disk = &mut machine["disks"][0];
@@ -64,6 +66,8 @@ fn guest_without_pv_drivers_with_virtio_devices_and_one_vcpu() {
             machine["rng"] = json!({"source": "urandom"});
             machine["video"] =
                 json!({"memory_mib": 8, "firmware": "/usr/share/seabios/vgabios-stdvga.bin"});
+            machine["vnc"] = json!({"address": "127.0.0.1", "port": null});
+            boot_from_disk(machine, &lab.folder().join("boot"));
         });
         survives_every_stage(lab, &nodes, "transparent");
     });
@@ -74,7 +78,10 @@ fn guest_without_pv_drivers_with_twin_devices_and_two_vcpus() {
     in_xen_lab(|lab| {
         let cmdline = "nopv kemari.modules=ata_piix,sd_mod kemari.ledger=/dev/sda";
         let nodes = nodes(lab, true, cmdline, |machine| {
-            machine["vcpus"] = json!(2);
+            (machine["vcpus"], machine["memory_mib"]) = (json!(2), json!(320));
+            machine["kernel"] = json!(pc_image().join("vmlinuz"));
+            machine["initrd"] = json!(pc_image().join("initrd.gz"));
+            machine["interfaces"][0]["model"] = json!("e1000");
             with_twins(machine);
         });
         survives_every_stage(lab, &nodes, "transparent");
@@ -178,6 +185,10 @@ fn survives_every_stage(lab: &Lab, [(one, _), (two, image)]: &Nodes, suspend: &s
 
     // The domain outlives its engine only until the keeper has destroyed it, and emits nothing meanwhile.
     clients.writes.write(1);
+    let shown = (!one["machine"]["vnc"].is_null()).then(|| {
+        assert_eq!(guest_command("screen 60", true), "screen 60\n");
+        screen(&first)
+    });
     kill(first);
     sniffer.take_frames();
     eventually("the orphaned domain is destroyed", || {
@@ -186,6 +197,10 @@ fn survives_every_stage(lab: &Lab, [(one, _), (two, image)]: &Nodes, suspend: &s
     assert_eq!(sniffer.guest_frames(), 0);
     second.promote("hot", 2).expect("hot");
     clients.check();
+    if let Some(shown) = shown {
+        assert!(shown.lit() > 2000, "{shown:?}");
+        assert_eq!(screen(&second), shown);
+    }
     stage(&format!("failed over: {}", second.status()["promotion_us"]));
 
     let first = protect(&second, one);

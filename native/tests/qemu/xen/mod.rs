@@ -1,5 +1,6 @@
 //! The engine under Xen. These tests run in dom0, where both nodes share one hypervisor. See the `xen` suite in test/README.md.
 
+mod boot_disk;
 mod domains;
 mod lifecycle;
 mod ram;
