@@ -109,6 +109,11 @@ fi
 root=$image/root
 libraries=$root/usr/lib/x86_64-linux-gnu
 core=$(cut -d' ' -f39 /proc/self/stat)
+# Prefer a core that no other host VM has. The emulator inherits the lock.
+for candidate in $(taskset -cp $$ | sed 's/.*: //' | tr , '\n' | awk -F- '{ for (n = $1; n <= $NF; n++) print n }'); do
+	exec 5>"${TMPDIR:-/tmp}/kemari-host-vm-core-$candidate.lock"
+	flock --nonblock 5 && core=$candidate && break
+done
 QEMU_MODULE_DIR=$libraries/qemu setpriv --pdeathsig TERM timeout --foreground --kill-after 10 "$timeout" taskset -c "$core" \
 	"$libraries/ld-linux-x86-64.so.2" --library-path "$libraries" "${preload[@]}" "$root/usr/bin/qemu-system-x86_64" \
 	-L "$root/usr/share/qemu" -L "$root/usr/share/seabios" -nodefaults -nic none -display none -no-reboot \

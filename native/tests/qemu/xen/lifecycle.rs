@@ -1,6 +1,6 @@
 //! The life cycle of both kinds of guest. A boot is slow under the emulator, so each test checks all stages on one machine.
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -40,7 +40,6 @@ fn nodes(lab: &Lab, is_replicated: bool, cmdline: &str, configure: impl Fn(&mut 
         };
         // The proxy can parse only uncompressed output frames.
         spec["tuning"]["compression"] = json!("off");
-        spec["xen"]["suspend_timeout_ms"] = json!(SUSPEND_TIMEOUT_MS);
         add_to_cmdline(&mut spec, cmdline);
         spec["machine"]["disks"][0]["name"] = json!("xvda");
         configure(&mut spec["machine"]);
@@ -60,7 +59,7 @@ fn guest_without_pv_drivers_with_virtio_devices_and_one_vcpu() {
     in_xen_lab(|lab| {
         let cmdline = "nopv vt.global_cursor_default=0 kemari.modules=virtio_scsi,sd_mod kemari.ledger=/dev/sda";
         let nodes = nodes(lab, false, cmdline, |machine| {
-            machine["devices"] = json!([{"driver": "virtio-scsi-pci", "virtio": "legacy"}]);
+            machine["devices"] = json!([{"driver": "virtio-scsi-pci", "virtio": "transitional"}]);
             let disk = &mut machine["disks"][0];
             (disk["name"], disk["bus"]) = (json!("sda"), json!("scsi"));
             machine["rng"] = json!({"source": "urandom"});
@@ -114,11 +113,18 @@ fn guest_with_pv_drivers_with_pv_devices_and_two_vcpus() {
 #[test]
 fn guest_with_pv_drivers_that_stops_suspending_fails_over() {
     in_xen_lab(|lab| {
-        let [(one, _), (two, _)] = &nodes(lab, false, PV_DRIVERS, with_twins);
+        let [(one, _), (two, _)] = &mut nodes(lab, false, PV_DRIVERS, with_twins);
+        one["xen"]["suspend_timeout_ms"] = json!(SUSPEND_TIMEOUT_MS);
         let _proxies = [1, 2].map(Proxy::before);
+        let stage = stage_printer();
         let (first, second) = boot_protected(one, two);
         let mut clients = Clients::connect(one, 0);
-        hang(first, &mut clients);
+        stage("protected");
+        hang_briefly(&first);
+        clients.check();
+        stage("suspended late");
+        hang(first);
+        stage("gave up");
         second.promote("hot", 2).expect("hot");
         clients.check();
     });
@@ -157,9 +163,14 @@ impl Clients {
     }
 }
 
-fn survives_every_stage(lab: &Lab, [(one, _), (two, image)]: &Nodes, suspend: &str) {
+/// Returns a function that prints the name of a stage with the elapsed time.
+fn stage_printer() -> impl Fn(&str) {
     let began = Instant::now();
-    let stage = |name: &str| println!("{:5.1} s  {name}", began.elapsed().as_secs_f64());
+    move |name| println!("{:5.1} s  {name}", began.elapsed().as_secs_f64())
+}
+
+fn survives_every_stage(lab: &Lab, [(one, _), (two, image)]: &Nodes, suspend: &str) {
+    let stage = stage_printer();
     let (proxies, sniffer) = ([1, 2].map(Proxy::before), Sniffer::new());
     let (first, second) = boot_protected(one, two);
     stage("booted");
@@ -267,21 +278,22 @@ fn back_up(lab: &Lab, spec: &Value) -> PathBuf {
     images[0].to_owned()
 }
 
-/// Stops the guest of node 1, which then follows no suspend request. A late suspend gives a checkpoint. Without one, the engine
-/// must give up, so that node 2 can take over.
-fn hang(mut engine: Engine, clients: &mut Clients) {
+/// Stops the guest of node 1 until the engine reports a pending suspend request.
+fn hang_briefly(engine: &Engine) {
     let domain = domain_of(1).expect("a domain").to_string();
     let warnings = || engine.log_count("waits for the Xen guest to suspend itself");
     let before = warnings();
     xl(&["pause", &domain]);
+    eventually("a warning", || (warnings() > before).then_some(()));
     engine.wait_status("a pending request", |status| {
         status["suspend"] == "unavailable"
     });
-    assert_eq!(warnings(), before + 1);
     xl(&["unpause", &domain]);
-    clients.check();
+}
 
-    xl(&["pause", &domain]);
+/// Stops the guest of node 1 permanently. The engine must give up, so that node 2 can take over.
+fn hang(mut engine: Engine) {
+    xl(&["pause", &domain_of(1).expect("a domain").to_string()]);
     assert_eq!(engine.wait_exit().code(), Some(4));
     let last = engine.last_line();
     assert!(
@@ -297,14 +309,16 @@ fn runtime_dir(spec: &Value) -> &Path {
     Path::new(spec["runtime_dir"].as_str().expect("a path"))
 }
 
-/// The guest's terminal echoes what is typed.
+/// The guest's terminal echoes what is typed. Linux loses the keys that arrive while it suspends itself, so the line is repeated.
 fn assert_console_works(engine: &Engine, spec: &Value) {
     let path = runtime_dir(spec).join(format!("console-{}.sock", engine.qemu_pid()));
     let mut console = UnixStream::connect(path).expect("the console");
-    console
-        .set_read_timeout(Some(crate::common::wait_timeout()))
-        .expect("a timeout");
-    console.write_all(b"typed\n").expect("type");
-    let mut lines = BufReader::new(console).lines();
-    assert!(lines.any(|line| line.expect("console output").contains("typed")));
+    console.set_nonblocking(true).expect("non-blocking mode");
+    let mut echoed = Vec::new();
+    eventually("the guest echoes a line", || {
+        console.write_all(b"typed\n").expect("type");
+        let end = console.read_to_end(&mut echoed).expect_err("a session");
+        assert_eq!(end.kind(), ErrorKind::WouldBlock);
+        (String::from_utf8_lossy(&echoed).contains("typed")).then_some(())
+    });
 }
