@@ -2,6 +2,9 @@
 <domain type='kvm'>
   <name>vm2</name>
   <uuid>0a4d9c3e-5b1f-4e7a-9c62-3d8e7f10b2a4</uuid>
+  <metadata>
+    <kemari:hardware xmlns:kemari='urn:kemari:domain' version='2'/>
+  </metadata>
   <memory unit='MiB'>2048</memory>
   <vcpu placement='static'>2</vcpu>
   <os>

@@ -1,6 +1,7 @@
 // Probes this host for `kemari doctor`.
 import { hostname, release } from 'node:os';
 import { messageOf } from '../common/error.js';
+import { qemuOf } from '../config/engine-spec.js';
 import { linuxBridgesOf, missingForPorts } from '../config/port-support.js';
 import { readVm } from '../config/read-config.js';
 import { checkSecrets, isExposed } from '../config/secrets.js';
@@ -8,12 +9,14 @@ import { checkSyncKey } from '../config/sync-key.js';
 import { checkSwtpm } from '../config/tpm-file.js';
 import type { HostEvidence, HostVm } from '../doctor/examine-host.js';
 import type { VmSettings } from '../doctor/settings.js';
+import { bootsFromLegacyVirtio } from '../domain/devices/bios-boot.js';
 import type { EngineStatus } from '../engine/messages.js';
 import { listBridges } from '../host/bridges.js';
 import { findDefinedDomain } from '../host/libvirt.js';
 import { resolvePath } from '../host/mounts.js';
 import { hostProbes } from '../host/probes.js';
 import { availableMemoryMib, kvmProblem } from '../host/resources.js';
+import { refusesLegacyVirtio } from '../host/seabios.js';
 import { measureLink } from '../host/sync-link.js';
 import type { Overview } from '../monitoring/overview.js';
 import { readParameters } from '../pacemaker/parameters.js';
@@ -88,6 +91,7 @@ async function inspect({ id, environment }: VmSettings, engine: EngineStatus | u
       xen: vm.xen && (await inspectXenVm(id, vm, engine)),
       bridges: linuxBridgesOf(vm),
       port_problems: await missingForPorts(vm, hostProbes()),
+      is_unbootable: bootsFromLegacyVirtio(vm) && (await refusesLegacyVirtio(qemuOf(vm), vm.machine)),
       tpm: vm.tpm && { problem: await checkSwtpm().then(() => null, messageOf) },
       secret_error: await checkSecrets(vm.disks).then(() => undefined, messageOf),
       exposed_password: vm.vnc?.has_password && (await isExposed(values.config)) ? values.config : undefined,

@@ -16,6 +16,8 @@ export interface HostVm {
   /** What the VM's interfaces lack here, apart from Linux bridges. Each message ends with its remedy. */
   readonly port_problems?: readonly string[];
   readonly reports_panic: boolean;
+  /** The guest boots from a legacy virtio device, which SeaBIOS refuses on this host's QEMU. */
+  readonly is_unbootable?: boolean;
   /** Defined if the guest has a TPM. `problem`: why swtpm cannot be used. */
   readonly tpm?: { readonly problem: string | null } | undefined;
   /** Why a secret file of the disks cannot be used. */
@@ -168,10 +170,17 @@ function examineLink({
   return good(says);
 }
 
-function examineDomain({ config_error, reports_panic }: HostVm): Result[] {
+function examineDomain({ config_error, is_unbootable, reports_panic }: HostVm): Result[] {
   if (config_error !== undefined)
     return [
       bad(`the next start on this node would fail: ${config_error}`, 'correct the file or the parameter'),
+    ];
+  if (is_unbootable)
+    return [
+      bad(
+        "the guest's next boot on this node would fail: on this QEMU, SeaBIOS cannot read its legacy virtio disk",
+        'select hardware version 2 (see docs/domain-xml.md), then disable and enable the resource',
+      ),
     ];
   if (reports_panic) return [];
   return [

@@ -10,6 +10,8 @@ export interface Platform {
   /** Otherwise the chipset is i440FX. */
   readonly isQ35: boolean;
   readonly isWindows: boolean;
+  /** The guest has neither UEFI nor a kernel from the host, so SeaBIOS reads its boot drive. */
+  readonly bootsWithBios: boolean;
   /** See basic-domain.ts. */
   readonly isBasic: boolean;
   readonly hardwareVersion: HardwareVersion;
@@ -37,6 +39,12 @@ function busesOf(commandLine: Element | undefined): string[] {
   return values.some((value) => /^[^,]*hci\b/.test(value)) ? buses.filter((bus) => bus !== 'usb.0') : buses;
 }
 
+function bootsWithBios(os: Element | undefined): boolean {
+  const isUefi =
+    os?.attributes.get('firmware') === 'efi' || childOf(os, 'loader')?.attributes.get('type') === 'pflash';
+  return !isUefi && !childOf(os, 'kernel');
+}
+
 export function isXenDomain({ attributes }: Element): boolean {
   return attributes.get('type') === 'xen';
 }
@@ -58,6 +66,7 @@ export function platformOf(root: Element): Platform {
     uuid: childOf(root, 'uuid')?.text.toLowerCase() ?? '',
     isQ35: machine.includes('q35'),
     isWindows: hasHyperv || (metadata !== undefined && namesWindows(metadata)),
+    bootsWithBios: bootsWithBios(childOf(root, 'os')),
     isBasic: isBasicDomain(root),
     hardwareVersion: hardwareVersionOf(root),
     busesInArguments: new Set(busesOf(childOf(root, 'qemu:commandline'))),

@@ -9,6 +9,7 @@ const VERSION_2: Readonly<Record<string, string>> = {
   'virtio-console': 'the virtio console',
   'clock-adjustment': "the clock's offset",
   'nic-offloads': 'the offload settings',
+  'legacy-boot-device': 'modern virtio on the boot device',
 } satisfies Partial<Record<AdaptedFeature, string>>;
 
 /** Selects hardware version 2 if the domain needs it and does not state a version. */

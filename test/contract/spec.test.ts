@@ -8,9 +8,9 @@ import { readDomain } from '../../src/domain/read-domain.js';
 import { readParameters } from '../../src/pacemaker/parameters.js';
 
 describe.each([
-  ['vm1', 'engine.json', 'shared'],
-  ['vm2', 'disks.json', 'vda:replicated'],
-])('the golden spec of %s', async (name, sample, disk_mode) => {
+  ['vm1', '../../ocf/examples', 'engine.json', 'shared'],
+  ['vm2', '../fixtures/domains/basic', 'disks.json', 'vda:replicated'],
+])('the golden spec of %s', async (name, folder, sample, disk_mode) => {
   const golden = JSON.parse(await readFile(new URL(`spec/${sample}`, import.meta.url), 'utf8')) as unknown;
 
   test('round-trips', () => {
@@ -18,7 +18,7 @@ describe.each([
   });
 
   async function translated(epoch_age: string) {
-    const file = new URL(`../../ocf/examples/${name}.xml`, import.meta.url);
+    const file = new URL(`${folder}/${name}.xml`, import.meta.url);
     const vm = readDomain(await readFile(file, 'utf8'), `${name}.xml`);
     const values = readParameters({
       OCF_RESKEY_config: `/etc/kemari/${name}.xml`,

@@ -27,10 +27,13 @@ const samples = [
       `<controller type='pci' index='1' model='pcie-expander-bus'/>${disk('vda', "<address type='pci' bus='2'/>")}`,
     ),
   },
-]
-  .filter(({ text }) => layoutOf(text)?.interfaces[0]?.properties)
-  // Import selects hardware version 2 for these; see hardware-version.test.ts and cases.test.ts.
-  .filter(({ name }) => !['cases/virtio-console-only.xml', 'cases/nic-offloads.xml'].includes(name));
+].filter(({ text }) => layoutOf(text)?.interfaces[0]?.properties);
+/** Import selects this version for some domains; see hardware-version.test.ts. */
+const inVersion2 = (text: string): string =>
+  text.replace(
+    '</domain>',
+    "<metadata><kemari:hardware xmlns:kemari='urn:kemari:domain' version='2'/></metadata>$&",
+  );
 
 test('the samples include the domains with implicit devices', () => {
   expect(samples.filter(({ name }) => !name.endsWith('.xml'))).toHaveLength(3);
@@ -39,7 +42,7 @@ test('the samples include the domains with implicit devices', () => {
 test.each(samples)('import keeps the layout of $name, and is idempotent', async ({ text }) => {
   const host = await hostWithoutQemu();
   const { output } = await atImport(text, host);
-  expect(layoutOf(output)).toEqual(layoutOf(text));
+  expect(layoutOf(output)).toEqual(layoutOf(output.includes('kemari:hardware') ? inVersion2(text) : text));
   expect((await atImport(output, host)).output).toBe(output);
 });
 

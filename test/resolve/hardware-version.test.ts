@@ -34,6 +34,14 @@ test('a virtio console appears only in the imported file', async () => {
   expect(await importText(imported)).toBe(imported);
 });
 
+test('import gives a BIOS guest a modern boot disk, and leaves a directly booted guest in version 1', async () => {
+  const bios = fixture('basic/vm2.xml');
+  expect(inspect(await importText(bios)).vm?.disks.map(({ virtio }) => virtio)).toEqual(['modern', 'legacy']);
+  expect(await importText(bios.replace('</os>', '<kernel>/vmlinuz</kernel>$&'))).not.toContain(
+    'kemari:hardware',
+  );
+});
+
 test('the ISA serial port stays the console of a domain that has both', () => {
   const both = withVersion('2').replace('<console', "<serial type='pty'/>$&");
   expect(drivers(both)).toEqual([]);
@@ -63,6 +71,6 @@ test.each([
   "offset='timezone' timezone='../../etc/shadow'",
 ])('<clock %s> is ignored with a notice', async (attributes) => {
   const imported = await importText(withClock(attributes));
-  expect(imported).not.toContain('kemari:hardware');
+  expect(inspect(imported).vm).not.toHaveProperty('rtc_timezone');
   expect(features(imported)).toContain('clock-offset');
 });

@@ -5,7 +5,11 @@ import { DEFAULT_EMULATOR } from '../../src/host/qemu.js';
 import { atImport, atStart, domainText, lineOf, textOf } from './fixture.js';
 
 const host = hostProbes();
-const withMachine = (attribute: string) => domainText('machine-alias').replace(/machine='\w+'/, attribute);
+/** With a SATA disk, the domain needs no other hardware version. */
+const withMachine = (attribute: string) =>
+  domainText('machine-alias')
+    .replace(/machine='\w+'/, attribute)
+    .replace("dev='vda' bus='virtio'", "dev='sda' bus='sata'");
 /** Import also writes the PCI addresses of this domain. */
 const ADDRESSES = { line: lineOf(withMachine(''), '<devices') };
 

@@ -7,6 +7,7 @@ import { attach, layOutPci, type Unplaced } from '../pci/layout.js';
 import type { Platform } from '../platform.js';
 import { pathText } from '../values.js';
 import type { Attachment, Vm } from '../vm.js';
+import { virtioBootDevices } from './bios-boot.js';
 import { checkBootOrder } from './boot.js';
 import { CONSOLE_DEVICE, CONSOLE_PORT, readChannels } from './channels.js';
 import { listControllers } from './controller-list.js';
@@ -100,7 +101,13 @@ export function readDevices(
     pciDevices,
     platform.isQ35,
   );
-  const layout = layOutPci(bridges, pciDevices, platform);
+  const bootValues = virtioBootDevices({
+    disks: disks.map(({ value }) => value),
+    cdroms,
+    devices: controllers.map(({ value }) => value),
+  });
+  const bootDevices = pciOf(...[...disks, ...controllers].filter(({ value }) => bootValues.includes(value)));
+  const layout = layOutPci(bridges, pciDevices, platform, platform.bootsWithBios ? bootDevices : []);
   const withoutBackend = [...controllers, ...watchdogs.devices, ...inputs.virtio, ...panic.devices]
     .filter(({ pci }) => !pci?.isOmitted)
     .map((device) => attach(device, layout));

@@ -24,9 +24,8 @@ export function attach<T extends Attachment>(
   { attachments }: Pick<PciLayout, 'attachments'>,
 ): T {
   const attachment = pci && attachments.get(pci);
-  return attachment
-    ? { ...value, ...attachment, properties: { ...value.properties, ...attachment.properties } }
-    : value;
+  if (!attachment?.properties) return { ...value, ...attachment };
+  return { ...value, ...attachment, properties: { ...value.properties, ...attachment.properties } };
 }
 
 /** Adds one notice for all these devices. */
@@ -70,14 +69,22 @@ function recordAssignments(devices: readonly PciDevice[], tree: PciTree): void {
   }
 }
 
-/** `devices` must be in the order in which libvirt assigns addresses. */
+/** QEMU assigns the slots of a basic domain. */
+function basicLayout(bootDevices: readonly PciDevice[], { hardwareVersion }: Platform): PciLayout {
+  if (hardwareVersion === 1) adaptAll(bootDevices, 'legacy-boot-device');
+  const changed = hardwareVersion === 1 ? [] : bootDevices;
+  return { devices: [], attachments: new Map(changed.map((device) => [device, { virtio: 'transitional' }])) };
+}
+
+/** `devices` must be in the order in which libvirt assigns addresses. SeaBIOS boots from `bootDevices`. */
 export function layOutPci(
   declared: readonly Bridge[],
   devices: readonly PciDevice[],
   platform: Platform,
+  bootDevices: readonly PciDevice[],
 ): PciLayout {
-  const { isBasic, isQ35, isWindows, busesInArguments } = platform;
-  if (isBasic) return { devices: [], attachments: new Map() };
+  const { isBasic, isQ35, isWindows, hardwareVersion, busesInArguments } = platform;
+  if (isBasic) return basicLayout(bootDevices, platform);
   const tree = assignAddresses(declared, devices, isQ35);
   recordAssignments(devices, tree);
   const present = withAddresses(devices, tree).filter(({ device }) => !device.isOmitted);
@@ -89,15 +96,22 @@ export function layOutPci(
   const endpoints = [...present, ...placeholders];
   const all = [...bridges, ...endpoints];
   const kept = bridges.map(({ device }) => device);
-  const { byDevice, ioWindows } = chooseTransports(endpoints, kept, isWindows);
+  // Windows binds its boot drivers to PCI ids. For SeaBIOS, see devices/bios-boot.ts.
+  const { byDevice, ioWindows } = chooseTransports(
+    endpoints,
+    kept,
+    (device) => isWindows || (hardwareVersion === 2 && bootDevices.includes(device)),
+  );
+  const legacy = devices.filter((device) => byDevice.get(device) === 'legacy');
 
   adaptAll(
     declared.filter((bridge) => !kept.includes(bridge)),
     'unused-controller',
   );
+  adaptAll(legacy, 'legacy-virtio');
   adaptAll(
-    devices.filter((device) => byDevice.get(device) === 'legacy'),
-    'legacy-virtio',
+    legacy.filter((device) => bootDevices.includes(device)),
+    'legacy-boot-device',
   );
   for (const { device, address } of present)
     if (!device.address && device.element.name === 'interface')

@@ -17,26 +17,27 @@ export interface Transports {
 function requiredTransport(
   { virtio }: PciDevice,
   isOnExpressPort: boolean,
-  isWindows: boolean,
+  followsLibvirt: boolean,
 ): Virtio | undefined {
   if (virtio === 'virtio-non-transitional') return 'modern';
   if (virtio === 'virtio-transitional') return 'transitional';
-  // Windows binds its boot drivers to PCI ids, so it gets the same transport as under libvirt.
-  if (isWindows) return isOnExpressPort ? 'modern' : 'transitional';
+  if (followsLibvirt) return isOnExpressPort ? 'modern' : 'transitional';
   return undefined;
 }
 
+/** `followsLibvirt` selects the devices that need the same transport as under libvirt. */
 export function chooseTransports(
   endpoints: readonly Placed[],
   bridges: readonly Bridge[],
-  isWindows: boolean,
+  followsLibvirt: (device: PciDevice) => boolean,
 ): Transports {
   const byDevice = new Map<PciDevice, Virtio>();
   const ioWindows = new Set(bridges.filter((bridge) => !isExpressPort(bridge)).map(({ index }) => index));
   const expressPorts = new Set(bridges.filter(isExpressPort).map(({ index }) => index));
   const undecided: Placed[] = [];
   for (const { device, address } of endpoints) {
-    const transport = device.virtio && requiredTransport(device, expressPorts.has(address.bus), isWindows);
+    const transport =
+      device.virtio && requiredTransport(device, expressPorts.has(address.bus), followsLibvirt(device));
     if (transport) byDevice.set(device, transport);
     if (device.virtio && !transport) undecided.push({ device, address });
     else if (transport !== 'modern' && address.bus > 0) ioWindows.add(address.bus);

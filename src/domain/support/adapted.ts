@@ -132,6 +132,11 @@ export const ADAPTED = {
     effect:
       "uses legacy virtio, which shortens checkpoint pauses; model 'virtio-non-transitional' selects modern virtio",
   },
+  'legacy-boot-device': {
+    xml: 'A virtio device that SeaBIOS boots from, in hardware version 1',
+    effect:
+      'SeaBIOS cannot boot from legacy virtio on QEMU 10.0.13 and similar releases; select hardware version 2',
+  },
   'io-ports': {
     xml: 'Virtio devices behind more than 8 root ports',
     effect: 'uses modern virtio because the I/O port space is full; checkpoint pauses are longer',

@@ -74,6 +74,11 @@ function slotAssigner(): <T extends Attachment>(device: T) => T {
   });
 }
 
+/** SeaBIOS may be unable to boot from legacy virtio; see devices/bios-boot.ts. */
+function withTransport(controller: Device): Device {
+  return controller.driver === 'virtio-scsi-pci' ? { ...controller, virtio: 'transitional' } : controller;
+}
+
 /** PV drivers unplug SCSI controllers. They do not unplug a virtio interface, so the guest would see it twice. */
 function hasPvDevices(interfaces: readonly NetworkInterface[], drives: readonly Drive[]): boolean {
   const models = interfaces.map(({ model }) => model);
@@ -113,7 +118,7 @@ export function readXenDevices(
     // The order of these fields is the order of the PCI slots.
     video: video && place(video),
     interfaces: interfaces.map((nic) => (nic.model === 'netfront' ? nic : place(nic))),
-    devices: [...controllers.map(({ value }) => place(value)), ...readUsbInputs(devices)],
+    devices: [...controllers.map(({ value }) => place(withTransport(value))), ...readUsbInputs(devices)],
     rng: rng && place(rng),
     disks,
     cdroms,
