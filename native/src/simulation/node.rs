@@ -5,6 +5,7 @@ use std::io;
 use std::rc::Rc;
 use std::sync::OnceLock;
 use std::sync::mpsc::{Sender, channel};
+use std::time::Instant;
 
 use uuid::Uuid;
 
@@ -147,6 +148,8 @@ pub(super) struct Node {
     commands: Sender<PendingCommand>,
     /// Number of commands that the engine has not read yet.
     pending_commands: Cell<usize>,
+    /// The expired deadline that the primary's last step has left unchanged.
+    unhandled: Option<Instant>,
     mock_control: MockControl,
 }
 
@@ -239,6 +242,7 @@ impl Node {
             role: Some(Role::Secondary(Box::new(secondary))),
             commands,
             pending_commands: Cell::new(0),
+            unhandled: None,
             mock_control,
         }
     }
@@ -353,11 +357,10 @@ impl Node {
             let message = "the engine terminated the only copy after a disk error".to_owned();
             oracle.violated(Invariant::Soundness, message);
         }
-        if matches!(outcome, Ok(None))
-            && !primary.is_forwarding()
-            && due < began
-            && due == still_due
-        {
+        // One step can meet a deadline and create another with the same time, so only a repetition counts.
+        let is_running = matches!(outcome, Ok(None)) && !primary.is_forwarding();
+        let unhandled = (is_running && due < began && due == still_due).then_some(due);
+        if std::mem::replace(&mut self.unhandled, unhandled) == Some(due) && unhandled.is_some() {
             let message = "an expired deadline was not handled, so the event loop would spin";
             oracle.violated(Invariant::Soundness, message.to_owned());
         }
