@@ -231,6 +231,6 @@ function examineRdma(reason: string | null): Result {
   if (reason === null) return good('the sync link uses SMC-R');
   return note(
     `the sync link uses TCP: ${reason}`,
-    'correct the cause, then set rdma=false and rdma=true again to replace the link',
+    'correct the cause, set rdma=false, wait until kemari status shows no rdma line on either node, and set rdma=true',
   );
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
+use super::rdma::BackgroundClose;
 use super::secure::SecureStream;
 use super::{Transport, rdma};
 use crate::sys::send_queue::unsent_bytes;
@@ -70,6 +71,10 @@ impl Transport for Channel {
 
     fn rdma_obstacle(&self) -> Option<String> {
         rdma::obstacle(self.socket())
+    }
+
+    fn background_close(&self) -> Option<BackgroundClose> {
+        BackgroundClose::of(self.socket())
     }
 }
 

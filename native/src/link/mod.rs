@@ -141,6 +141,8 @@ pub struct Link<T> {
     /// Number of reads that found data.
     arrivals: u64,
     heartbeat: HeartbeatMonitor,
+    /// Declared after `transport`, so that it is dropped later.
+    _close: Option<rdma::BackgroundClose>,
 }
 
 /// Bytes written from [`Outgoing`], and whether the transport still buffers some of them.
@@ -156,6 +158,7 @@ impl<T: Transport> Link<T> {
     pub fn new(opened: Opened<T>, now: Instant) -> Self {
         let heartbeat = HeartbeatMonitor::new(opened.outgoing.bytes_written(), now);
         Self {
+            _close: opened.channel.background_close(),
             transport: opened.channel,
             reader: opened.reader,
             outgoing: opened.outgoing,

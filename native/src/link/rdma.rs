@@ -7,7 +7,7 @@ use std::os::fd::OwnedFd;
 
 use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, socket_with, sockopt};
 
-use crate::sys::smc::{self, Carrier};
+use crate::sys::smc::{self, Fallback};
 
 const BACKLOG: i32 = 128;
 
@@ -35,13 +35,15 @@ pub(super) fn listen(address: SocketAddr, rdma: bool) -> io::Result<TcpListener>
 
 /// Says why `connection` does not use RDMA, and what to do. Returns `None` if it does.
 pub(super) fn obstacle(connection: &TcpStream) -> Option<String> {
-    Some(match smc::carrier(connection) {
-        Ok(Some(Carrier::Rdma)) => return None,
-        Ok(Some(Carrier::Tcp {
+    if smc::is_active(connection) {
+        return None;
+    }
+    Some(match smc::fallback(connection) {
+        Ok(Some(Fallback {
             reason,
             peer_reason: 0,
         })) => explain("this node", reason),
-        Ok(Some(Carrier::Tcp { peer_reason, .. })) => explain("the peer", peer_reason),
+        Ok(Some(Fallback { peer_reason, .. })) => explain("the peer", peer_reason),
         Ok(None) => "this node opened its socket without SMC: run modprobe smc".to_owned(),
         Err(error) => {
             format!("failed to query SMC on this node ({error}): run modprobe -a smc smc_diag")
@@ -64,7 +66,27 @@ fn explain(node: &str, code: u32) -> String {
             "{node} found no usable RDMA device: check rdma link and the enterprise ID on both nodes"
         ),
         0x0307_0000 => "the sync addresses are in different subnets: use one subnet".to_owned(),
-        _ => format!("{node} declined SMC-R: look up the code in smcss(8)"),
+        _ => format!("{node} declined SMC-R: look up the code in Linux's net/smc/smc_clc.h"),
     };
     format!("{cause} (SMC code {code:#010x})")
+}
+
+/// A second descriptor of an SMC-R connection, which another thread closes when this value is dropped. The last close ignores
+/// `O_NONBLOCK`, and waits for up to 12 s if the peer is dead.
+#[derive(Debug)]
+pub struct BackgroundClose(Option<TcpStream>);
+
+impl BackgroundClose {
+    /// Returns `None` if TCP carries `connection`.
+    pub(super) fn of(connection: &TcpStream) -> Option<Self> {
+        smc::is_active(connection).then(|| Self(connection.try_clone().ok()))
+    }
+}
+
+impl Drop for BackgroundClose {
+    fn drop(&mut self) {
+        let socket = self.0.take();
+        // If no thread can start, this one closes the socket.
+        let _ = std::thread::Builder::new().spawn(move || drop(socket));
+    }
 }

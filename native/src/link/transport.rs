@@ -3,6 +3,8 @@
 use std::io::{self, Read, Write};
 use std::time::Duration;
 
+use super::rdma::BackgroundClose;
+
 /// A bidirectional, nonblocking byte stream. Reads and writes return `WouldBlock` instead of waiting. `flush` does so while
 /// the transport buffers unsent data.
 pub trait Transport: Read + Write {
@@ -23,5 +25,10 @@ pub trait Transport: Read + Write {
     /// Why the stream does not use RDMA, or `None` if it does.
     fn rdma_obstacle(&self) -> Option<String> {
         Some("this transport has no RDMA".to_owned())
+    }
+
+    /// A value to drop after the stream, if closing the stream could block.
+    fn background_close(&self) -> Option<BackgroundClose> {
+        None
     }
 }

@@ -9,6 +9,7 @@ use std::os::fd::OwnedFd;
 
 use netlink_sys::Socket;
 use netlink_sys::protocols::NETLINK_SOCK_DIAG;
+use rustix::net::sockopt::socket_domain;
 use rustix::net::{AddressFamily, Protocol, RawProtocol, SocketFlags, SocketType, socket_with};
 
 const AF_SMC: u8 = 43;
@@ -19,25 +20,18 @@ const NLMSG_DONE: u16 = 3;
 const NETLINK_HEADER_BYTES: usize = 16;
 /// `struct smc_diag_req` after the netlink header.
 const REQUEST_BYTES: u8 = 16 + 52;
-/// The size of `struct smc_diag_msg`, and the offsets of `diag_mode` and `diag_inode`.
+/// The size of `struct smc_diag_msg`, and the offset of `diag_inode`.
 const MESSAGE_BYTES: usize = 64;
-const MODE_AT: usize = 2;
 const INODE_AT: usize = 56;
-const MODE_FALLBACK_TCP: u8 = 1;
 const SMC_DIAG_FALLBACK: u16 = 5;
 
-/// What carries the data of an SMC connection.
+/// The diagnosis codes of a connection that uses TCP (`SMC_CLC_DECL_*` in `net/smc/smc_clc.h`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Carrier {
-    /// RDMA.
-    Rdma,
-    /// TCP, with the diagnosis codes (`SMC_CLC_DECL_*` in `net/smc/smc_clc.h`).
-    Tcp {
-        /// This host's code.
-        reason: u32,
-        /// The peer's code, or 0.
-        peer_reason: u32,
-    },
+pub struct Fallback {
+    /// This host's code.
+    pub reason: u32,
+    /// The peer's code, or 0.
+    pub peer_reason: u32,
 }
 
 /// Creates an unconnected SMC socket.
@@ -50,12 +44,16 @@ pub fn socket(is_ipv6: bool, flags: SocketFlags) -> io::Result<OwnedFd> {
     Ok(socket_with(family, SocketType::STREAM, flags, protocol)?)
 }
 
-/// Asks the kernel what carries `connection`. Returns `None` for an ordinary TCP socket. `SO_DOMAIN` cannot identify
-/// one, because an SMC socket also reports `AF_INET` after a fallback.
+/// Whether SMC carries the data of `connection`. After a fallback, the socket reports the domain of TCP.
+pub fn is_active(connection: &TcpStream) -> bool {
+    socket_domain(connection) == Ok(AddressFamily::from_raw(AF_SMC.into()))
+}
+
+/// Asks the kernel why `connection` has fallen back to TCP. Returns `None` for an ordinary TCP socket.
 ///
 /// # Errors
 /// If the kernel lacks the module `smc_diag`.
-pub fn carrier(connection: &TcpStream) -> io::Result<Option<Carrier>> {
+pub fn fallback(connection: &TcpStream) -> io::Result<Option<Fallback>> {
     let inode = rustix::fs::fstat(connection)?.st_ino;
     let mut request = [0; REQUEST_BYTES as usize];
     request[..4].copy_from_slice(&u32::from(REQUEST_BYTES).to_ne_bytes());
@@ -65,14 +63,14 @@ pub fn carrier(connection: &TcpStream) -> io::Result<Option<Carrier>> {
     let netlink = Socket::new(NETLINK_SOCK_DIAG)?;
     netlink.send(&request, 0)?;
     loop {
-        if let Break(carrier) = find(&netlink.recv_from_full()?.0, inode)? {
-            return Ok(carrier);
+        if let Break(fallback) = find(&netlink.recv_from_full()?.0, inode)? {
+            return Ok(fallback);
         }
     }
 }
 
 /// Searches one part of a dump.
-fn find(mut messages: &[u8], inode: u64) -> io::Result<ControlFlow<Option<Carrier>>> {
+fn find(mut messages: &[u8], inode: u64) -> io::Result<ControlFlow<Option<Fallback>>> {
     while let Some(length) = field(messages, 0).map(u32::from_ne_bytes) {
         let body = messages.get(NETLINK_HEADER_BYTES..length as usize);
         let body = body.ok_or(io::ErrorKind::InvalidData)?;
@@ -83,12 +81,9 @@ fn find(mut messages: &[u8], inode: u64) -> io::Result<ControlFlow<Option<Carrie
         }
         if field(body, INODE_AT).map(u64::from_ne_bytes) == Some(inode) {
             let (reason, peer_reason) = reasons(&body[MESSAGE_BYTES..]).unwrap_or_default();
-            return Ok(Break(Some(match body[MODE_AT] {
-                MODE_FALLBACK_TCP => Carrier::Tcp {
-                    reason,
-                    peer_reason,
-                },
-                _ => Carrier::Rdma,
+            return Ok(Break(Some(Fallback {
+                reason,
+                peer_reason,
             })));
         }
         messages = (messages.get((length as usize).next_multiple_of(4)..)).unwrap_or_default();
@@ -113,9 +108,8 @@ fn field<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
 mod tests {
     use super::*;
 
-    fn message(kind: u16, inode: u64, mode: u8) -> Vec<u8> {
+    fn message(kind: u16, inode: u64) -> Vec<u8> {
         let mut body = vec![0; MESSAGE_BYTES];
-        body[MODE_AT] = mode;
         body[INODE_AT..].copy_from_slice(&inode.to_ne_bytes());
         // `SMC_DIAG_SHUTDOWN` precedes the codes.
         body.extend([5, 0, 3, 0, 0, 0, 0, 0, 12, 0, 5, 0, 7, 0, 0, 0, 8, 0, 0, 0]);
@@ -130,20 +124,16 @@ mod tests {
     }
 
     #[test]
-    fn dump_gives_the_carrier_of_the_wanted_socket() {
-        let dump = [(1, 0), (2, MODE_FALLBACK_TCP)]
-            .map(|(inode, mode)| message(SOCK_DIAG_BY_FAMILY, inode, mode));
-        let found = [1, 2, 3].map(|inode| find(&dump.concat(), inode).expect("a valid dump"));
-        let tcp = Carrier::Tcp {
+    fn dump_gives_the_codes_of_the_wanted_socket() {
+        let dump = [1, 2].map(|inode| message(SOCK_DIAG_BY_FAMILY, inode));
+        let found = [2, 3].map(|inode| find(&dump.concat(), inode).expect("a valid dump"));
+        let codes = Fallback {
             reason: 7,
             peer_reason: 8,
         };
-        assert_eq!(
-            found,
-            [Break(Some(Carrier::Rdma)), Break(Some(tcp)), Continue(())]
-        );
-        assert_eq!(find(&message(NLMSG_DONE, 0, 0), 1).ok(), Some(Break(None)));
-        assert!(find(&message(NLMSG_ERROR, 0, 0), 1).is_err());
+        assert_eq!(found, [Break(Some(codes)), Continue(())]);
+        assert_eq!(find(&message(NLMSG_DONE, 0), 1).ok(), Some(Break(None)));
+        assert!(find(&message(NLMSG_ERROR, 0), 1).is_err());
         assert!(find(&dump[0][..40], 1).is_err());
     }
 }
