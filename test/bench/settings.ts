@@ -56,7 +56,7 @@ export const FULL: Settings = {
   moves: 20,
   contention_ms: 600_000,
   kvm_epochs: 100,
-  xen_checkpoints: 15,
+  xen_checkpoints: 5,
   density_guests: 10,
   density_idle_ms: 120_000,
 };

@@ -58,6 +58,12 @@ async function round(primary: BenchEngine, kind: GuestKind, checkpoints: number)
   return pausesOf({ status });
 }
 
+/** The statistics omit the wait for a suspend that comes late, so such a checkpoint would improve the result. */
+async function lateSuspends(primary: BenchEngine): Promise<number> {
+  const log = await readFile(join(primary.runtime_dir, 'engine.log'), 'utf8');
+  return log.split('the checkpoint waits for the Xen guest').length - 1;
+}
+
 /** Returns the pauses of each round. An additional first round is the warm-up. */
 export async function kemariPauses(
   testbed: Testbed,
@@ -75,9 +81,13 @@ export async function kemariPauses(
     await booted(spec.machine.console_log);
     engines.push(await BenchEngine.start(testbed, 'n2', await specOn('n2', testbed.run, kind)));
     await waitFor('the initial sync', async () => (await primary.status()).state === 'protected', WAIT);
+    await round(primary, kind, checkpoints);
+    const lateBefore = await lateSuspends(primary);
     const pauses: Pauses[] = [];
-    while (pauses.length <= rounds) pauses.push(await round(primary, kind, checkpoints));
-    return pauses.slice(1);
+    while (pauses.length < rounds) pauses.push(await round(primary, kind, checkpoints));
+    if ((await lateSuspends(primary)) > lateBefore)
+      throw new Error('the guest took more than 3 s to suspend itself; repeat the run on an idle machine');
+    return pauses;
   } finally {
     for (const engine of engines) await engine.kill();
   }

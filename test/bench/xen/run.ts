@@ -51,7 +51,7 @@ export async function rerunInDom0(script: string, args: readonly string[]): Prom
     ...PROGRAMS.map((name) => compile(name, folder)),
     compile('remus-pause', folder, ['-shared', '-fPIC']),
   ]);
-  const [file = '', ...rest] = inXenHostVm(['node', script, ...args]);
+  const [file = '', ...rest] = inXenHostVm(['node', script, ...args], ['--slowdown', '2']);
   const env = { KEMARI_BENCH_PROGRAMS: folder, KEMARI_XEN_LIBRARY: await buildXenLibrary() };
   const { exitCode } = await execa(file, rest, { env, stdio: 'inherit', reject: false });
   return exitCode ?? 1;
