@@ -122,6 +122,7 @@ test('only the listed modules spawn processes', async () => {
     'host/mounts.ts',
     'host/qemu.ts',
     'host/reachable.ts',
+    'host/seabios.ts',
     'host/smart.ts',
     'host/sync-link.ts',
     'host/xen/installation.ts',
