@@ -179,7 +179,7 @@ function examineDomain({ config_error, is_unbootable, reports_panic }: HostVm): 
     return [
       bad(
         "the guest's next boot on this node would fail: on this QEMU, SeaBIOS cannot read its legacy virtio disk",
-        'select hardware version 2 (see docs/domain-xml.md), then disable and enable the resource',
+        'select hardware version 2 on every node (see docs/domain-xml.md), then disable and enable the resource',
       ),
     ];
   if (reports_panic) return [];

@@ -11,13 +11,20 @@ const onScsi = (text: string): string =>
     "dev='vda' bus='virtio'",
     "dev='sda' bus='scsi'",
   );
+const withCdFirst = (text: string): string =>
+  withDevices("<disk type='file' device='cdrom'><target dev='sdc' bus='sata'/></disk>", text).replace(
+    "<boot dev='hd'/>",
+    "<boot dev='cdrom'/>",
+  );
 const withOs = (element: string): string => basic.replace('</os>', `${element}</os>`);
 
 test.each([
   ['a basic domain', basic, true],
   ["libvirt's layout", withDevices("<controller type='usb'/>", basic), true],
   ['a SCSI boot disk', onScsi(basic), true],
+  ['a boot order without a disk', withCdFirst(basic), true],
   ['hardware version 2', example, false],
+  ['a boot order without a disk in hardware version 2', withCdFirst(example), false],
   ['a SCSI boot disk in hardware version 2', onScsi(example), false],
   ['a SATA boot disk', basic.replace("dev='vda' bus='virtio'", "dev='sda' bus='sata'"), false],
   ['UEFI', withOs("<loader readonly='yes' type='pflash'>/ovmf.fd</loader>"), false],

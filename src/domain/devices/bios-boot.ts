@@ -8,9 +8,13 @@ interface Storage {
   readonly devices: readonly Device[];
 }
 
-/** The virtio disks in the boot order, and the SCSI controllers of the drives in it. */
+const hasBootOrder = ({ boot_order }: Disk | Cdrom): boolean => boot_order !== undefined;
+
+/** The virtio disks that SeaBIOS can boot from, and the SCSI controllers of such drives. */
 export function virtioBootDevices({ disks, cdroms, devices }: Storage): Attachment[] {
-  const drives = [...disks, ...cdroms].filter(({ boot_order }) => boot_order !== undefined);
+  // If the boot order names only CD-ROM drives and they are empty, SeaBIOS falls back to a disk.
+  const bootDisks = disks.some(hasBootOrder) ? disks.filter(hasBootOrder) : disks;
+  const drives = [...bootDisks, ...cdroms.filter(hasBootOrder)];
   const buses = drives.flatMap(({ bus, properties }) => (bus === 'scsi' ? [properties?.['bus']] : []));
   return [
     ...drives.filter(({ bus }) => bus === undefined),
