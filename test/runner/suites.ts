@@ -49,7 +49,7 @@ export interface Suite {
   readonly kvm?: KvmOptions;
   /** Runs the QEMU tests in dom0 of the Xen host VM. */
   readonly xen?: boolean;
-  /** Makes a change of a Markdown file outdate the suite's stored result. */
+  /** Makes a change of the manual outdate the suite's stored result. */
   readonly ships_manual?: boolean;
 }
 

@@ -1,4 +1,4 @@
-import { chmodSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
@@ -46,12 +46,18 @@ test('each kind of uncommitted change alters the digests, and committing it does
   step();
 });
 
-test('an ignored file alters no digest, and a Markdown file only that of all files', () => {
+test('an ignored file alters no digest', () => {
   commitAll(root);
   const before = readTree(root);
   writeFileSync(file('cache'), 'ignored');
   expect(readTree(root)).toEqual(before);
-  writeFileSync(file('README.md'), 'edited');
+});
+
+test.for(['README.md', 'docs/plot.svg'])('%s alters only the digest of all files', (name) => {
+  commitAll(root);
+  const before = readTree(root);
+  mkdirSync(file('docs'));
+  writeFileSync(file(name), 'edited');
   expect(readTree(root)?.code).toBe(before?.code);
   expect(readTree(root)?.all).not.toBe(before?.all);
 });

@@ -10,13 +10,15 @@ export interface Tree {
   readonly commit: string;
   /** The digest of all files that Git does not ignore. */
   readonly all: string;
-  /** The digest of the same files without the Markdown files. */
+  /** The digest of the same files without the manual. */
   readonly code: string;
 }
 
 /** The digest of the files on which the result of `suite` depends. */
 export const digestFor = ({ ships_manual = false }: Suite, tree: Tree) =>
   ships_manual ? tree.all : tree.code;
+
+const isManual = (name: string) => name.endsWith('.md') || name.startsWith('docs/');
 
 const sha256 = (data: string | Buffer) => createHash('sha256').update(data).digest('hex');
 
@@ -43,6 +45,6 @@ export function readTree(root: string): Tree | null {
   return {
     commit: head.stdout + (is_dirty ? '-dirty' : ''),
     all: sha256(JSON.stringify(files)),
-    code: sha256(JSON.stringify(files.filter(({ name }) => !name.endsWith('.md')))),
+    code: sha256(JSON.stringify(files.filter(({ name }) => !isManual(name)))),
   };
 }
