@@ -2,7 +2,7 @@ import { monotonic } from '../common/clock.js';
 import { actionBudget } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { limits } from '../common/limits.js';
-import { toAgentError } from '../common/error.js';
+import { AgentError, toAgentError } from '../common/error.js';
 import { awaitExit } from '../common/process-identity.js';
 import type { Environment, ResourcePaths } from '../common/paths.js';
 import { askSupervisor } from '../supervisor/client/client.js';
@@ -12,6 +12,7 @@ import { killHungSupervisor, ensureSupervisor } from '../supervisor/client/await
 import { contextOf, wasStarted } from './context.js';
 import { isForced } from './force-stop.js';
 import { withShutdownMode } from './shutdown-mode.js';
+import { readStartFailure } from './start-failure.js';
 import { withoutRejected } from './without-rejected.js';
 
 /** Also succeeds if the guest is dead, so that Pacemaker can promote the peer immediately. */
@@ -20,7 +21,9 @@ export async function demote(given: Environment): Promise<number> {
   const env = withoutRejected(paths.run_dir, given);
   if (!wasStarted(paths)) {
     await destroyOrphanedDomains(paths);
-    throw await noRunDirError(paths);
+    const error = await noRunDirError(paths);
+    const cause = error.code === 'not-running' ? await readStartFailure(paths) : undefined;
+    throw cause ? new AgentError('not-running', `start failed: ${cause}`) : error;
   }
   const deadline = monotonic() + actionBudget(env);
   try {

@@ -33,6 +33,7 @@ import { completeSettingsAtStart } from './complete-settings.js';
 import { contextOf, wasStarted } from './context.js';
 import { awaitPromotion, deferStart, settleDeferredStart } from './deferred-start.js';
 import { logFailedStart, logNotices } from './action-log.js';
+import { clearStartFailure, recordStartFailure } from './start-failure.js';
 import { dropSupersededRestore } from './superseded-restore.js';
 import { chooseParameters, chooseUsableEndpoints, peersAtStart } from './start-settings.js';
 import { writeSyncRecord } from '../state/sync-record.js';
@@ -41,8 +42,15 @@ import { awaitPublisher } from './offline/background-publisher.js';
 import { publishUtilization } from './utilization.js';
 
 /** Starts supervisor and engine, as a secondary with an empty replica. Never waits for a sync. */
-export function start(env: Environment): Promise<number> {
-  return startInstance(env, 'action');
+export async function start(env: Environment): Promise<number> {
+  const { paths } = contextOf(env);
+  await clearStartFailure(paths);
+  try {
+    return await startInstance(env, 'action');
+  } catch (error) {
+    await recordStartFailure(paths, messageOf(error));
+    throw error;
+  }
 }
 
 /** `kemari finish-start`: the background process of a deferred start. */

@@ -20,6 +20,7 @@ import { isForced } from './force-stop.js';
 import { nodeOf } from './node.js';
 import { planStop, shutdownTime, type StopPlan } from './plan-stop.js';
 import { shutdownMode, withShutdownMode } from './shutdown-mode.js';
+import { clearStartFailure } from './start-failure.js';
 import { withoutRejected } from './without-rejected.js';
 import { startStateWriter } from './offline/state-process.js';
 import { publishStoppedState } from './offline/publish-state.js';
@@ -37,6 +38,7 @@ export async function stop(given: Environment): Promise<number> {
   const latest = withRecordedParameters(paths.run_dir, given, ['force_stop', 'shutdown_mode']);
   const began = monotonic();
   await cancelDeferredStart(paths);
+  await clearStartFailure(paths);
   await stopInstance(paths, withoutRejected(paths.run_dir, latest), began);
   return exitCode.ok;
 }

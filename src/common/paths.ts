@@ -18,6 +18,8 @@ export interface ResourcePaths {
   readonly spec: string;
   /** The PID file of a deferred start. It exists before the run directory does. */
   readonly deferred_start: string;
+  /** Why the last start failed. It exists until the next stop or start. */
+  readonly start_failure: string;
   readonly state_dir: string;
   readonly state: string;
   /** The media that `kemari media` has changed. The engine writes this file. */
@@ -58,6 +60,7 @@ export function pathsOf(resource: string, env: Environment): ResourcePaths {
     processes: `${runDir}/processes.json`,
     spec: `${runDir}/engine.json`,
     deferred_start: `${runRoot(env)}/.${resource}.starting`,
+    start_failure: `${runRoot(env)}/.${resource}.start-failure`,
     state_dir: stateDir,
     state: `${stateDir}/state.json`,
     media_record: `${stateDir}/media.json`,

@@ -22,6 +22,16 @@ test("a failed start reports the engine's exit reason and cleans up", async () =
   expect(existsSync(host.paths.run_dir)).toBe(false);
 });
 
+test("a demote after a failed start repeats the start's reason until the next stop", async () => {
+  const host = await Host.create();
+  await writeFile(host.config, '<domain></domian>');
+  const { reason = '' } = await host.run('start');
+  expect(reason).toContain('vm1.xml');
+  expect(await host.run('demote')).toMatchObject({ code: 7, reason: `start failed: ${reason}` });
+  expect(await host.run('stop')).toMatchObject({ code: 0 });
+  expect(await host.run('demote')).toMatchObject({ code: 7, reason: 'vm1 does not run on this node' });
+});
+
 test('a busy port is a soft error', async () => {
   const message = '10.77.2.1:7900 is in use by another process';
   const host = await Host.create({ behaviour: 'dies-early', code: 'port-taken', exit: 3, message });
