@@ -1,6 +1,4 @@
 import { availableParallelism } from 'node:os';
-import { addressesOf } from '../config/sync-addresses.js';
-import { runningInstanceReport } from '../actions/sync-reports.js';
 import type { Environment } from '../common/paths.js';
 import { printable } from '../common/printable.js';
 import { writeAll } from '../common/write-all.js';
@@ -11,12 +9,11 @@ import { examineXen } from '../doctor/examine-xen.js';
 import { examine } from '../doctor/examine.js';
 import type { DoctorEvidence, Finding } from '../doctor/finding.js';
 import { readCorosync } from '../doctor/corosync.js';
-import { readSettings, type VmSettings } from '../doctor/settings.js';
+import { readSettings } from '../doctor/settings.js';
 import { readOverview } from '../monitoring/overview.js';
-import { readParameters } from '../pacemaker/parameters.js';
 import { quorumVotes } from '../pacemaker/quorum-votes.js';
 import { cib, clusterStatus, corosyncMap, fencersOf, fencingRecords } from '../pacemaker/tools.js';
-import { collectHostEvidence, type VmAddresses } from './host-evidence.js';
+import { collectHostEvidence, syncAddressesOf } from './host-evidence.js';
 import { collectXenEvidence } from './xen-evidence.js';
 
 /**
@@ -63,22 +60,6 @@ async function collectEvidence(env: Environment): Promise<{ cluster: DoctorEvide
     protection: new Map(overview.vms.map(({ resource, protection }) => [resource, protection])),
   };
   return { cluster, host: await collectHostEvidence(sync, overview) };
-}
-
-/** Ignores invalid addresses: the start action reports them. */
-async function syncAddressesOf(vm: VmSettings): Promise<VmAddresses & { link: number | undefined }> {
-  const { id, environment } = vm;
-  try {
-    const running = await runningInstanceReport(id);
-    const { addresses, corosync_link } = await addressesOf(readParameters(environment), running?.link);
-    return {
-      vm,
-      addresses: new Map([...addresses].map(([node, { address }]) => [node, address])),
-      link: corosync_link,
-    };
-  } catch {
-    return { vm, addresses: new Map(), link: undefined };
-  }
 }
 
 const MARK = { good: 'ok  ', weak: 'WEAK', bad: 'BAD ' } as const;

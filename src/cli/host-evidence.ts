@@ -1,10 +1,14 @@
 // Probes this host for `kemari doctor`.
 import { hostname, release } from 'node:os';
-import { messageOf } from '../common/error.js';
+import { runningInstanceReport } from '../actions/sync-reports.js';
+import { messageOf, toAgentError } from '../common/error.js';
 import { qemuOf } from '../config/engine-spec.js';
 import { linuxBridgesOf, missingForPorts } from '../config/port-support.js';
 import { readVm } from '../config/read-config.js';
+import { replicatedDisks } from '../config/replicated-disks.js';
+import { checkScripts } from '../config/requirements.js';
 import { checkSecrets, isExposed } from '../config/secrets.js';
+import { addressesOf } from '../config/sync-addresses.js';
 import { checkSyncKey } from '../config/sync-key.js';
 import { checkSwtpm } from '../config/tpm-file.js';
 import type { HostEvidence, HostVm } from '../doctor/examine-host.js';
@@ -23,10 +27,33 @@ import { readParameters } from '../pacemaker/parameters.js';
 import { nodeName } from '../pacemaker/tools.js';
 import { inspectXenVm } from './xen-evidence.js';
 
-/** A VM with the sync address of each of its nodes. No addresses are known if its parameters are invalid. */
+/** A VM with the sync address of each of its nodes. */
 export interface VmAddresses {
   readonly vm: VmSettings;
   readonly addresses: ReadonlyMap<string, string>;
+  /** The Corosync link that supplies the addresses. */
+  readonly link?: number | undefined;
+  /** Why a parameter or an address is invalid. No addresses are known then. */
+  readonly config_error?: string;
+}
+
+export async function syncAddressesOf(vm: VmSettings): Promise<VmAddresses> {
+  try {
+    const values = readParameters(vm.environment);
+    const { addresses, corosync_link } = await addressesOf(
+      values,
+      (await runningInstanceReport(vm.id))?.link,
+    );
+    return {
+      vm,
+      addresses: new Map([...addresses].map(([node, { address }]) => [node, address])),
+      link: corosync_link,
+    };
+  } catch (error) {
+    const { code, message } = toAgentError(error, 'unavailable');
+    const isInvalid = code === 'bad-parameter' || code === 'bad-config';
+    return { vm, addresses: new Map(), ...(isInvalid && { config_error: message }) };
+  }
 }
 
 export async function collectHostEvidence(
@@ -39,6 +66,7 @@ export async function collectHostEvidence(
   // Skip the VMs that need nothing from this host.
   const here = all.filter(({ vm, addresses }) => addresses.has(node) && !isDisabled(vm));
   const engines = overview.vms.flatMap(({ local }) => local.engine ?? []);
+  const engineOf = ({ id }: VmSettings) => engines.find(({ resource }) => resource === id);
   const peers = new Map(
     here.flatMap(({ addresses }) => [...addresses].map(([peer, address]) => [address, peer] as const)),
   );
@@ -60,14 +88,12 @@ export async function collectHostEvidence(
         .filter(([, peer]) => peer !== node)
         .map(async ([address, peer]) => ({ peer, address, ...(await measureLink(address)) })),
     ),
-    vms: await Promise.all(
-      here.map(({ vm }) =>
-        inspect(
-          vm,
-          engines.find(({ resource }) => resource === vm.id),
-        ),
+    vms: [
+      ...(await Promise.all(here.map(({ vm }) => inspect(vm, engineOf(vm))))),
+      ...all.flatMap(({ vm, config_error }) =>
+        config_error === undefined || isDisabled(vm) ? [] : [unusable(vm.id, engineOf(vm), config_error)],
       ),
-    ),
+    ],
   };
 }
 
@@ -81,6 +107,9 @@ async function inspect({ id, environment }: VmSettings, engine: EngineStatus | u
   try {
     const values = readParameters(environment);
     const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
+    // A running instance rejects these values or leaves them pending, but they fail the next cold start.
+    replicatedDisks(vm, values);
+    await checkScripts(values);
     const defined = await findDefinedDomain('/', vm);
     return {
       libvirt: defined && {
@@ -98,13 +127,11 @@ async function inspect({ id, environment }: VmSettings, engine: EngineStatus | u
       reports_panic: vm.on_crash !== undefined || vm.guest_agent !== undefined,
     };
   } catch (error) {
-    return {
-      id,
-      is_running,
-      config_error: messageOf(error),
-      memory_mib: 0,
-      bridges: [],
-      reports_panic: false,
-    };
+    return unusable(id, engine, messageOf(error));
   }
+}
+
+function unusable(id: string, engine: EngineStatus | undefined, config_error: string): HostVm {
+  const is_running = engine !== undefined;
+  return { id, is_running, config_error, memory_mib: 0, bridges: [], reports_panic: false };
 }

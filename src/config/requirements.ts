@@ -43,7 +43,7 @@ export async function checkRequirements(vm: Vm, values: ParameterValues): Promis
   if (vm.nvram) await checkNvram(vm.nvram);
   if (vm.tpm) await checkSwtpm();
   if (vm.video) await checkVideoFirmware();
-  for (const script of [...values.monitor_scripts, ...values.host_scripts]) await checkScript(script);
+  await checkScripts(values);
   if (values.transport === 'tls') await checkSyncKey(values.key);
 }
 
@@ -133,6 +133,11 @@ async function checkVideoFirmware(): Promise<void> {
       { cause: error },
     );
   });
+}
+
+/** @throws AgentError missing-requirement */
+export async function checkScripts({ monitor_scripts, host_scripts }: ParameterValues): Promise<void> {
+  for (const script of [...monitor_scripts, ...host_scripts]) await checkScript(script);
 }
 
 /** @throws AgentError missing-requirement */
