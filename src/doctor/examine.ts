@@ -1,4 +1,4 @@
-import type { NodeStatus } from '../pacemaker/cluster-status.js';
+import { unavailability } from '../pacemaker/obstacles.js';
 import { examineFencing } from './examine-fencing.js';
 import { examineQuorum } from './examine-quorum.js';
 import { examineRace } from './examine-race.js';
@@ -20,18 +20,12 @@ export function examine(evidence: DoctorEvidence): readonly Finding[] {
 /** Reports nodes that cannot run a guest at the moment. */
 function examineNodes({ status }: DoctorEvidence): readonly Finding[] {
   return status.nodes.flatMap((node) => {
-    const why = awayBecause(node);
-    if (!why) return [];
-    const says = `${node.name} is ${why.what}: guests cannot fail over to it`;
-    return [{ about: `node ${node.name}`, verdict: 'weak', says, remedy: why.remedy }];
+    const obstacle = unavailability(node);
+    if (!obstacle) return [];
+    const [reason, remedy] = obstacle;
+    const says = `${reason}: guests cannot fail over to it`;
+    return [{ about: `node ${node.name}`, verdict: 'weak', says, remedy }];
   });
-}
-
-function awayBecause({ name, online, standby, maintenance }: NodeStatus) {
-  if (!online)
-    return { what: 'offline', remedy: `find the cause on ${name}, then run: pcs cluster start ${name}` };
-  if (standby) return { what: 'in standby', remedy: `pcs node unstandby ${name}` };
-  return maintenance ? { what: 'in maintenance', remedy: `pcs node unmaintenance ${name}` } : undefined;
 }
 
 function examineRecords({ settings }: DoctorEvidence): readonly Finding[] {

@@ -108,7 +108,7 @@ function assessPrimary(
       const checkLink = `check the sync link and the other node; ${node} retries automatically (see docs/troubleshooting.md)`;
       const obstacle: Obstacle = missingSecondary(evidence, node) ?? [
         reason,
-        overwriteAdvice(reason) ?? checkLink,
+        overwriteAdvice(reason) ?? localDiskAdvice(reason) ?? checkLink,
       ];
       return advise(...obstacle);
     }
@@ -119,6 +119,12 @@ function assessPrimary(
 function overwriteAdvice(reason: string): string | undefined {
   const [command] = /run on \S+: kemari invalidate \S+/.exec(reason) ?? [];
   return command && `check the disk paths on both nodes; if they are right, ${command}`;
+}
+
+/** The engine names this item of the fingerprint; see guest/qemu/machine/fingerprint.rs. */
+function localDiskAdvice(reason: string): string | undefined {
+  if (!reason.includes('stores of the disks')) return undefined;
+  return 'mount the same storage on both nodes, or follow "Local disks without disk_mode" in docs/troubleshooting.md';
 }
 
 /** Explains why no other node has an instance. Returns undefined if one has. */

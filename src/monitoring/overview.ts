@@ -130,5 +130,5 @@ export function protectionOf(evidence: VmEvidence): Protection {
 function withoutInstance(node: NodeStatus | undefined): string {
   if (node?.unclean === true) return 'unclean';
   if (node?.online !== true) return 'offline';
-  return node.standby ? 'standby' : 'not running';
+  return node.standby && !node.pending ? 'standby' : 'not running';
 }

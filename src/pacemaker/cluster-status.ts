@@ -7,7 +7,7 @@ export interface NodeStatus {
   readonly online: boolean;
   /** The node needs fencing or is being fenced. */
   readonly unclean: boolean;
-  /** The node has joined Corosync, but not yet Pacemaker. */
+  /** The node has joined Corosync, but not yet Pacemaker. crm_mon also reports such a node as in standby. */
   readonly pending: boolean;
   readonly standby: boolean;
   readonly maintenance: boolean;
@@ -116,6 +116,13 @@ function isTrue(element: Element, name: string): boolean {
   return element.attributes.get(name) === 'true';
 }
 
+const ENTITIES: Readonly<Record<string, string>> = { amp: '&', apos: "'", quot: '"', lt: '<', gt: '>' };
+
+/** crm_mon escapes an exit reason twice. */
+function unescapeReason(reason: string): string {
+  return reason.replaceAll(/&(amp|apos|quot|lt|gt);/g, (entity, name: string) => ENTITIES[name] ?? entity);
+}
+
 /** Parses `crm_mon --output-as=xml` of Pacemaker 2.1 and 3.0. Pure. */
 export function readClusterStatus(document: Element): ClusterStatus {
   const [dc] = descendants(document, 'current_dc');
@@ -146,7 +153,7 @@ export function readClusterStatus(document: Element): ClusterStatus {
       operation: failure.attributes.get('op_key') ?? failure.attributes.get('id') ?? '',
       node: failure.attributes.get('node') ?? '',
       exit_code: Number(failure.attributes.get('exitcode')),
-      exit_reason: failure.attributes.get('exitreason') ?? '',
+      exit_reason: unescapeReason(failure.attributes.get('exitreason') ?? ''),
     })),
     bans: descendants(document, 'ban')
       .filter(({ attributes }) => Number(attributes.get('weight')) <= -INFINITY)

@@ -9,9 +9,11 @@ export const NO_QUORUM: Obstacle = [
   'bring back another node or the quorum device',
 ];
 
-export function unavailability({ name, online, standby, maintenance }: NodeStatus): Obstacle | undefined {
+export function unavailability(node: NodeStatus): Obstacle | undefined {
+  const { name, online, pending, standby, maintenance } = node;
   if (!online)
     return [`${name} is offline`, `find the cause on ${name}, then run: pcs cluster start ${name}`];
+  if (pending) return [`Pacemaker is not ready on ${name}`, `if this lasts, run: pcs cluster start ${name}`];
   if (standby) return [`${name} is in standby`, `pcs node unstandby ${name}`];
   return maintenance ? [`${name} is in maintenance`, `pcs node unmaintenance ${name}`] : undefined;
 }

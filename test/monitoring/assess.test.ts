@@ -94,6 +94,30 @@ test.each<[string, ClusterStatus | string, Attributes, VmState, RegExp]>([
     'unprotected',
     /check the disk paths on both nodes; if they are right, run on n2: kemari invalidate vm1$/,
   ],
+  [
+    'local disks that are configured as shared',
+    cluster(),
+    [['solo', 'unprotected: the machine configuration differs: stores of the disks: "inode 1"'], ['empty']],
+    'unprotected',
+    /Local disks without disk_mode/,
+  ],
+  [
+    'a node that runs only Corosync',
+    cluster({ n2: 'online="true" standby="true" pending="true"', instances: ['n1'] }),
+    [['solo']],
+    'unprotected',
+    /Pacemaker is not ready on n2.*pcs cluster start n2/,
+  ],
+  [
+    'an exit reason that crm_mon has escaped twice',
+    cluster({
+      instances: ['n1'],
+      rest: failed('vm1_start_0', 2, 'the VM&amp;apos;s &amp;quot;XML&amp;quot;'),
+    }),
+    [['solo']],
+    'unprotected',
+    /the VM's "XML"/,
+  ],
   ['an older supervisor', cluster(), [['solo'], ['empty']], 'unprotected', /no secondary is connected/],
   [
     'a lagging attribute',
