@@ -4,13 +4,13 @@ use std::mem;
 use std::time::Duration;
 
 use super::ack_timeout::AckTimeout;
+use super::dial_errors::DialErrors;
 use crate::control::Event;
 use crate::disk::DiskReplicas;
 use crate::fault::{Fault, is_injected};
 use crate::guest::{Devices, Memory, Network};
 use crate::limits::PEER_QUIET;
 use crate::link::LinkError;
-use crate::link::log_limiter::LogLimiter;
 use crate::release::PeerOutdated;
 use crate::report;
 use crate::role::primary::initial_sync::InitialSync;
@@ -111,7 +111,7 @@ impl<P: Ports> Primary<P> {
     ) {
         self.peer.reconnect.connected();
         self.peer.kernel.clone_from(&welcome.kernel);
-        self.peer.dial_errors = LogLimiter::default();
+        self.peer.dial_errors = DialErrors::default();
         self.peer.changes_sent = 0;
         self.capture.reset_for_new_link();
         engine.publish_rdma(&link);

@@ -125,9 +125,7 @@ impl<P: Ports> Primary<P> {
             let solo = self.may_dial_others();
             self.peer.reconnect.failed(&engine.spec.peers, solo);
         }
-        // Dialing is retried four times a second. Log each distinct error once, even if several alternate.
-        self.peer.dial_errors.due(now);
-        if self.peer.dial_errors.note(message.clone(), now) {
+        if self.peer.dial_errors.note(&message, now) {
             engine.report_error(message);
         }
     }

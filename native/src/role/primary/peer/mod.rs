@@ -4,6 +4,7 @@ mod ack_timeout;
 mod changes;
 mod connection;
 mod dial;
+mod dial_errors;
 mod reconnect;
 
 use std::time::Instant;
@@ -11,9 +12,9 @@ use std::time::Instant;
 use uuid::Uuid;
 
 use self::ack_timeout::AckTimeout;
+use self::dial_errors::DialErrors;
 use self::reconnect::Reconnect;
 use super::{PeerLink, Ports};
-use crate::link::log_limiter::LogLimiter;
 use crate::release::PeerOutdated;
 use crate::spec;
 
@@ -46,7 +47,7 @@ pub(super) struct Peer<P: Ports> {
     replica_holder: Option<Uuid>,
     /// The secondary's outdate notice, until it is used or invalidated.
     outdated: Option<PeerOutdated>,
-    dial_errors: LogLimiter<String>,
+    dial_errors: DialErrors,
     /// The revision of the change record that has been sent on the current link.
     changes_sent: u64,
 }
@@ -73,7 +74,7 @@ impl<P: Ports> Peer<P> {
             kernel: None,
             replica_holder: None,
             outdated: None,
-            dial_errors: LogLimiter::default(),
+            dial_errors: DialErrors::default(),
             changes_sent: 0,
         }
     }
