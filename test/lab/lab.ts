@@ -157,7 +157,8 @@ export class Lab {
 
   /** Returns all node events, including changes of the node that sends a guest's packets. */
   async events(): Promise<readonly PowerEvent[]> {
-    const lines = (await readFile(join(this.run, EVENTS), 'utf8')).split('\n');
+    // The first event creates the file.
+    const lines = (await readFile(join(this.run, EVENTS), { encoding: 'utf8', flag: 'a+' })).split('\n');
     return lines.filter(Boolean).map((line) => JSON.parse(line) as PowerEvent);
   }
 
