@@ -269,6 +269,8 @@ pub const HOLD_HIGH_WATER_PERCENT: usize = 50;
 pub const FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum delay of a switchover while role reversal is prepared for a small guest. The guest keeps running.
 pub const SWAP_PREPARATION_BASE: Duration = Duration::from_secs(15);
+/// The same delay as a multiple of the ack timeout. The longer one applies.
+pub const SWAP_PREPARATION_ACK_TIMEOUTS: u32 = 5;
 /// The further delay for each GiB of guest RAM. Setting up dirty tracking takes about a third of it.
 pub const SWAP_PREPARATION_PER_GIB: Duration = Duration::from_millis(250);
 /// Timeout for sending the outdate notice when a secondary stops.

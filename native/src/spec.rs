@@ -401,6 +401,11 @@ impl Spec {
         limits::PRIMARY_SILENCE.max(3 * age)
     }
 
+    /// How long the primary waits for an ack.
+    pub fn ack_timeout(&self) -> Duration {
+        Duration::from_millis(u64::from(self.limits.ack_timeout_ms))
+    }
+
     /// The largest single step by which guest clocks advance after a pause.
     pub fn time_catch_up_max(&self) -> Duration {
         Duration::from_millis(u64::from(self.limits.time_catch_up_max_ms))

@@ -31,10 +31,10 @@ impl<P: Ports> Primary<P> {
                     waited,
                 })
             } else {
-                let is_over = self
-                    .peer
-                    .ack_timeout
-                    .is_over(stalled, ack_timeout(engine), now);
+                let is_over =
+                    self.peer
+                        .ack_timeout
+                        .is_over(stalled, engine.spec.ack_timeout(), now);
                 is_over.then_some(LinkError::Silent {
                     what: "accepted any data",
                     waited: stalled,
@@ -65,7 +65,7 @@ impl<P: Ports> Primary<P> {
         let (waited, now) = self.output.ack_wait(link.sent_at_most(), &engine.clock)?;
         let timer = &mut self.peer.ack_timeout;
         timer.watch_queue(waited, now, || link.queued_bytes());
-        let is_over = timer.is_over(waited, ack_timeout(engine), now);
+        let is_over = timer.is_over(waited, engine.spec.ack_timeout(), now);
         is_over.then_some(waited)
     }
 
@@ -208,7 +208,10 @@ impl<P: Ports> Primary<P> {
         engine: &Engine<P>,
     ) -> Result<(), LinkError> {
         let link = self.peer.link.as_mut().ok_or(LinkError::Closed)?;
-        let timeout = self.peer.ack_timeout.write_timeout(ack_timeout(engine));
+        let timeout = self
+            .peer
+            .ack_timeout
+            .write_timeout(engine.spec.ack_timeout());
         link.flush_all(
             self.capture.staging().body(),
             timeout,
@@ -372,8 +375,4 @@ impl<P: Ports> Primary<P> {
         self.guest.disks().end_sending();
         engine.publish_peer(false, None, None);
     }
-}
-
-fn ack_timeout<P: Ports>(engine: &Engine<P>) -> Duration {
-    Duration::from_millis(u64::from(engine.spec.limits.ack_timeout_ms))
 }

@@ -19,7 +19,9 @@ use crate::control::messages::GuestState;
 use crate::control::{DemoteOutcome, Role, State};
 use crate::disk::Storage;
 use crate::guest::{CapturedAt, Devices, Memory, RunControl, Standby};
-use crate::limits::{PAGE_BYTES, SWAP_PREPARATION_BASE, SWAP_PREPARATION_PER_GIB};
+use crate::limits::{
+    PAGE_BYTES, SWAP_PREPARATION_ACK_TIMEOUTS, SWAP_PREPARATION_BASE, SWAP_PREPARATION_PER_GIB,
+};
 use crate::report;
 use crate::role::primary::{Engine, Mode, Next, PeerLink, Ports, Primary, RoleStatus};
 use crate::role::{BufferSizes, SecondaryBuffers};
@@ -80,9 +82,11 @@ impl<S> RoleReversal<S> {
 }
 
 /// How long a switchover waits for the preparation of a guest with `pages` pages, if `left` remains of the demotion.
-fn preparation_time(pages: usize, left: Duration) -> Duration {
+fn preparation_time(pages: usize, left: Duration, ack_timeout: Duration) -> Duration {
     let gib = u32::try_from((pages * PAGE_BYTES) >> 30).unwrap_or(u32::MAX);
-    (SWAP_PREPARATION_BASE.min(left / 4) + SWAP_PREPARATION_PER_GIB * gib).min(left / 2)
+    // An administrator raises the ack timeout for slow hosts, which also need longer to start QEMU.
+    let base = SWAP_PREPARATION_BASE.max(SWAP_PREPARATION_ACK_TIMEOUTS * ack_timeout);
+    (base.min(left / 4) + SWAP_PREPARATION_PER_GIB * gib).min(left / 2)
 }
 
 /// The guest state that the old primary retains as a replica. It is identical to the target's.
@@ -130,7 +134,7 @@ impl<P: Ports> Primary<P> {
                         demotion.role_reversal = RoleReversal::Preparing {
                             generation,
                             standby,
-                            until: now + preparation_time(self.guest.pages(), left),
+                            until: now + preparation_time(self.guest.pages(), left, engine.spec.ack_timeout()),
                             is_tracked: false,
                         };
                         if let Some(link) = self.peer.link_mut() {
@@ -241,8 +245,25 @@ mod tests {
             (1024, 120, 60),
             (1024, 600, 271),
         ] {
-            let found = preparation_time(gib << 18, Duration::from_secs(left_s));
+            let found = preparation_time(
+                gib << 18,
+                Duration::from_secs(left_s),
+                Duration::from_secs(3),
+            );
             assert_eq!(found.as_secs(), wanted_s, "{gib} GiB, {left_s} s");
+        }
+    }
+
+    #[test]
+    fn only_a_long_ack_timeout_changes_the_preparation_time() {
+        for (ack_s, left_s, wanted_s) in [(1, 120, 15), (5, 120, 25), (30, 120, 30), (30, 600, 150)]
+        {
+            let [left, ack_timeout] = [left_s, ack_s].map(Duration::from_secs);
+            assert_eq!(
+                preparation_time(0, left, ack_timeout).as_secs(),
+                wanted_s,
+                "{ack_s} s, {left_s} s"
+            );
         }
     }
 }
