@@ -7,7 +7,7 @@ import { writeAll } from '../common/write-all.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { askSupervisor, supervisorStatus } from '../supervisor/client/client.js';
 import { scriptsOf } from './monitor/guest.js';
-import { runMonitorScripts } from './monitor/scripts.js';
+import { runScripts } from './monitor/scripts.js';
 
 /**
  * Waits until a booting guest passes its monitor scripts, as ocf:heartbeat:VirtualDomain does. This delays dependent
@@ -17,7 +17,7 @@ import { runMonitorScripts } from './monitor/scripts.js';
 export async function awaitBoot(paths: ResourcePaths, env: Environment, deadline: number): Promise<void> {
   const scripts = scriptsOf(env);
   for (;;) {
-    const result = await runMonitorScripts(scripts, env, deadline);
+    const result = await runScripts('monitor_scripts', scripts, env, deadline);
     if (result.outcome === 'passed') return;
     if (result.outcome === 'error') {
       writeAll(2, `${result.message}\n`);

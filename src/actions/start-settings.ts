@@ -11,7 +11,7 @@ import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { Environment, ResourcePaths } from '../common/paths.js';
 import { descendants, type Element } from '../common/xml.js';
-import { checkScript } from '../config/requirements.js';
+import { checkScripts } from '../config/scripts.js';
 import type { SyncEndpoints } from '../config/sync-endpoints.js';
 import { checkSyncKey } from '../config/sync-key.js';
 import { isRunByPacemaker } from '../pacemaker/environment.js';
@@ -48,8 +48,8 @@ type Check = readonly [names: readonly ParameterName[], check: (values: Paramete
 
 const CHECKS: readonly Check[] = [
   [['transport', 'key'], async ({ transport, key }) => transport === 'plain' || (await checkSyncKey(key))],
-  [['monitor_scripts'], ({ monitor_scripts }) => Promise.all(monitor_scripts.map(checkScript))],
-  [['host_scripts'], ({ host_scripts }) => Promise.all(host_scripts.map(checkScript))],
+  [['monitor_scripts'], (values) => checkScripts('monitor_scripts', values)],
+  [['host_scripts'], (values) => checkScripts('host_scripts', values)],
 ];
 
 export async function chooseParameters(

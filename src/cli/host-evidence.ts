@@ -6,7 +6,7 @@ import { qemuOf } from '../config/engine-spec.js';
 import { linuxBridgesOf, missingForPorts } from '../config/port-support.js';
 import { readVm } from '../config/read-config.js';
 import { replicatedDisks } from '../config/replicated-disks.js';
-import { checkScripts } from '../config/requirements.js';
+import { checkScripts } from '../config/scripts.js';
 import { checkSecrets, isExposed } from '../config/secrets.js';
 import { addressesOf } from '../config/sync-addresses.js';
 import { checkSyncKey } from '../config/sync-key.js';
@@ -109,7 +109,8 @@ async function inspect({ id, environment }: VmSettings, engine: EngineStatus | u
     const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
     // A running instance rejects these values or leaves them pending, but they fail the next cold start.
     replicatedDisks(vm, values);
-    await checkScripts(values);
+    await checkScripts('monitor_scripts', values);
+    await checkScripts('host_scripts', values);
     const defined = await findDefinedDomain('/', vm);
     return {
       libvirt: defined && {

@@ -10,6 +10,7 @@ import { videoBios } from '../host/video-bios.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
 import { replicatedDisks } from './replicated-disks.js';
 import { creationCommand } from './disk-location.js';
+import { checkScripts } from './scripts.js';
 import { checkSecrets } from './secrets.js';
 import { STORAGE_DAEMON, qemuOf } from './engine-spec.js';
 import { checkNvram } from './store-file.js';
@@ -43,7 +44,8 @@ export async function checkRequirements(vm: Vm, values: ParameterValues): Promis
   if (vm.nvram) await checkNvram(vm.nvram);
   if (vm.tpm) await checkSwtpm();
   if (vm.video) await checkVideoFirmware();
-  await checkScripts(values);
+  await checkScripts('monitor_scripts', values);
+  await checkScripts('host_scripts', values);
   if (values.transport === 'tls') await checkSyncKey(values.key);
 }
 
@@ -133,23 +135,4 @@ async function checkVideoFirmware(): Promise<void> {
       { cause: error },
     );
   });
-}
-
-/** @throws AgentError missing-requirement */
-export async function checkScripts({ monitor_scripts, host_scripts }: ParameterValues): Promise<void> {
-  for (const script of [...monitor_scripts, ...host_scripts]) await checkScript(script);
-}
-
-/** @throws AgentError missing-requirement */
-export async function checkScript(script: string): Promise<void> {
-  try {
-    if (!(await stat(script)).isFile()) throw new Error('not a regular file');
-    await access(script, constants.X_OK);
-  } catch (error) {
-    throw new AgentError(
-      'missing-requirement',
-      `monitor script ${script} cannot be run on this host (${systemCodeOf(error) ?? messageOf(error)}): install it with mode 755`,
-      { cause: error },
-    );
-  }
 }

@@ -29,8 +29,8 @@ test.each([
   ['sync_mode', 'intervall', 'parameter sync_mode must be one of'],
   ['sync_address', 'n1', 'parameter sync_address'],
   ['disk_mode', 'vdx:replicated', 'parameter disk_mode names vdx'],
-  ['monitor_scripts', '/nowhere/guest', '/nowhere/guest cannot be run'],
-  ['host_scripts', '/nowhere/host', '/nowhere/host cannot be run'],
+  ['monitor_scripts', '/nowhere/guest', 'monitor script /nowhere/guest cannot be run'],
+  ['host_scripts', '/nowhere/host', 'host script /nowhere/host cannot be run'],
 ])('%s=%s is reported', async (name, value, message) => {
   expect(await domainProblems({ [`OCF_RESKEY_${name}`]: value })).toMatchObject([
     { about: 'domain of vm1 on n1', verdict: 'bad', says: expect.stringContaining(message) as string },

@@ -11,7 +11,7 @@ import type { MonitorVerdict } from '../../supervisor/health/decide-monitor.js';
 import { canCheckGuest, isGuestFailure } from '../../supervisor/health/output-flow.js';
 import type { SupervisorStatus } from '../../supervisor/client/read-status.js';
 import { GUEST_LEVEL } from './index.js';
-import { runMonitorScripts } from './scripts.js';
+import { runScripts } from './scripts.js';
 
 interface CheckContext {
   readonly env: Environment;
@@ -49,7 +49,7 @@ export async function checkGuestHealth(
   if (scripts.length > 0 && canCheckGuest(before.flow)) {
     const began = monotonic();
     const hadEnoughTime = context.deadline - began >= context.budget_ms / 2;
-    const result = await runMonitorScripts(scripts, context.env, context.deadline);
+    const result = await runScripts('monitor_scripts', scripts, context.env, context.deadline);
     if (result.outcome === 'error') return inconclusive(healthy, result.message);
     // A timeout is inconclusive if a slow host left the scripts too little time.
     if (result.outcome === 'timeout' && !hadEnoughTime)

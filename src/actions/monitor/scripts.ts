@@ -4,6 +4,7 @@ import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { Environment } from '../../common/paths.js';
+import { scriptName, type ScriptParameter } from '../../config/scripts.js';
 
 /** The result of the scripts. `error` means that a script could not run. The message includes the truncated output. */
 export type ScriptResult =
@@ -17,19 +18,20 @@ const NOT_RUN: readonly (number | undefined)[] = [125, 126, 127];
  * Runs the scripts in sequence until one fails, as ocf:heartbeat:VirtualDomain does. Each runs without a shell and with
  * the action's environment. At the deadline, its process group is killed.
  */
-export async function runMonitorScripts(
+export async function runScripts(
+  parameter: ScriptParameter,
   scripts: readonly string[],
   env: Environment,
   deadline: number,
 ): Promise<ScriptResult> {
   for (const script of scripts) {
-    const result = await run(script, env, Math.max(deadline - monotonic(), 1));
+    const result = await run(script, scriptName(parameter, script), env, Math.max(deadline - monotonic(), 1));
     if (result.outcome !== 'passed') return result;
   }
   return { outcome: 'passed' };
 }
 
-async function run(script: string, env: Environment, boundMs: number): Promise<ScriptResult> {
+async function run(script: string, name: string, env: Environment, boundMs: number): Promise<ScriptResult> {
   const seconds = boundMs / 1000;
   const began = monotonic();
   // timeout(1) creates a process group and kills all its members.
@@ -56,15 +58,15 @@ async function run(script: string, env: Environment, boundMs: number): Promise<S
   const detail = text === '' ? '' : `: ${text}`;
   // timeout(1) dies from the same signal as the script. A signal before the deadline is not a timeout.
   if (result?.signal !== undefined && monotonic() - began < boundMs - limits.script_end_ms)
-    return { outcome: 'error', message: `monitor script ${script} was killed by ${result.signal}${detail}` };
+    return { outcome: 'error', message: `${name} was killed by ${result.signal}${detail}` };
   if (result === undefined || result.signal !== undefined)
     return {
       outcome: 'timeout',
-      message: `monitor script ${script} timed out after ${Math.round(seconds)} s${detail}`,
+      message: `${name} timed out after ${Math.round(seconds)} s${detail}`,
     };
   if (result.exitCode === undefined)
     return { outcome: 'error', message: `timeout(1) cannot be run: ${messageOf(result.cause)}` };
   if (NOT_RUN.includes(result.exitCode))
-    return { outcome: 'error', message: `monitor script ${script} cannot be run${detail}` };
-  return { outcome: 'failed', message: `monitor script ${script} failed (exit ${result.exitCode})${detail}` };
+    return { outcome: 'error', message: `${name} cannot be run${detail}` };
+  return { outcome: 'failed', message: `${name} failed (exit ${result.exitCode})${detail}` };
 }

@@ -2,7 +2,7 @@
 // itself, and a group that fails keeps its previous values.
 import { AgentError, messageOf } from '../../common/error.js';
 import { limitsOf, tuningOf } from '../../config/engine-spec.js';
-import { checkScript } from '../../config/requirements.js';
+import { checkScripts, type ScriptParameter } from '../../config/scripts.js';
 import {
   coldBootNames,
   differingNames,
@@ -28,10 +28,10 @@ interface Group {
 
 export const ADDRESS_NAMES = ['sync_address', 'migration_network_suffix', 'sync_port'] as const;
 
-const scriptGroup = (name: 'monitor_scripts' | 'host_scripts'): Group => ({
+const scriptGroup = (name: ScriptParameter): Group => ({
   names: [name],
   async apply(_, values, isChanged) {
-    if (isChanged) for (const script of values[name]) await checkScript(script);
+    if (isChanged) await checkScripts(name, values);
   },
 });
 

@@ -365,7 +365,9 @@ test('a host health warning lowers the score of a protected guest until it clear
   });
   expect(await host.run('monitor', env)).toMatchObject({ code: 8 });
   await host.awaitScore('500');
-  expect((await host.status())['host_trouble']).toMatch(/disks failed \(exit 1\): sda is failing$/);
+  expect((await host.status())['host_trouble']).toMatch(
+    /^host script \S+\/disks failed \(exit 1\): sda is failing$/,
+  );
   await host.setEngineScript({ status: inSync });
   await host.awaitScore('100');
   await host.setEngineScript({ status: { ...protectedPrimary, state: 'solo' } });
