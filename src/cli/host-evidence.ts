@@ -1,12 +1,15 @@
 // Probes this host for `kemari doctor`.
 import { hostname, release } from 'node:os';
 import { runningInstanceReport } from '../actions/sync-reports.js';
+import { bounded } from '../common/bounded.js';
 import { messageOf, toAgentError } from '../common/error.js';
+import { limits } from '../common/limits.js';
+import { pathsOf } from '../common/paths.js';
 import { qemuOf } from '../config/engine-spec.js';
 import { linuxBridgesOf, missingForPorts } from '../config/port-support.js';
 import { readVm } from '../config/read-config.js';
 import { replicatedDisks } from '../config/replicated-disks.js';
-import { checkScripts } from '../config/scripts.js';
+import { checkFiles } from '../config/requirements.js';
 import { checkSecrets, isExposed } from '../config/secrets.js';
 import { addressesOf } from '../config/sync-addresses.js';
 import { checkSyncKey } from '../config/sync-key.js';
@@ -25,6 +28,7 @@ import { measureLink } from '../host/sync-link.js';
 import type { Overview } from '../monitoring/overview.js';
 import { readParameters } from '../pacemaker/parameters.js';
 import { nodeName } from '../pacemaker/tools.js';
+import { withoutReplacedMedia } from '../state/changed-media.js';
 import { inspectXenVm } from './xen-evidence.js';
 
 /** A VM with the sync address of each of its nodes. */
@@ -109,15 +113,19 @@ async function inspect({ id, environment }: VmSettings, engine: EngineStatus | u
     const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
     // A running instance rejects these values or leaves them pending, but they fail the next cold start.
     replicatedDisks(vm, values);
-    await checkScripts('monitor_scripts', values);
-    await checkScripts('host_scripts', values);
+    const files = checkFiles(await withoutReplacedMedia(vm, pathsOf(id, process.env)), values);
+    // Storage that hangs must not hold back the other findings.
+    const file_error = await bounded(`checking the files of ${id}`, files, limits.cluster_tool_ms).then(
+      () => undefined,
+      messageOf,
+    );
     const defined = await findDefinedDomain('/', vm);
     return {
       libvirt: defined && {
         ...defined,
         is_config: (await resolvePath(defined.file)) === (await resolvePath(values.config)),
       },
-      ...{ id, is_running, config_error: undefined, memory_mib: vm.memory_mib },
+      ...{ id, is_running, config_error: undefined, file_error, memory_mib: vm.memory_mib },
       xen: vm.xen && (await inspectXenVm(id, vm, engine)),
       bridges: linuxBridgesOf(vm),
       port_problems: await missingForPorts(vm, hostProbes()),

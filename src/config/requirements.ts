@@ -20,7 +20,19 @@ import { checkXen } from './xen-support.js';
 
 /** @throws AgentError missing-requirement if this host lacks a file that the VM needs, or the key is not private. */
 export async function checkRequirements(vm: Vm, values: ParameterValues): Promise<void> {
-  await (vm.xen ? checkXen(vm) : checkEmulator(vm));
+  if (vm.xen) await checkXen(vm);
+  await checkFiles(vm, values);
+  await checkSecrets(vm.disks);
+  if (vm.tpm) await checkSwtpm();
+  if (values.transport === 'tls') await checkSyncKey(values.key);
+}
+
+/**
+ * Checks the images, the firmware, QEMU's programs and the scripts. Changes nothing.
+ * @throws AgentError missing-requirement
+ */
+export async function checkFiles(vm: Vm, values: ParameterValues): Promise<void> {
+  if (!vm.xen) await checkEmulator(vm);
   for (const cdrom of vm.cdroms) await checkMedium(cdrom);
   const readable = { loader: vm.firmware, kernel: vm.kernel, initrd: vm.initrd };
   for (const [name, file] of Object.entries(readable)) {
@@ -34,7 +46,6 @@ export async function checkRequirements(vm: Vm, values: ParameterValues): Promis
     });
   }
   const copied = replicatedDisks(vm, values);
-  await checkSecrets(vm.disks);
   for (const disk of vm.disks) {
     await checkDisk(disk, copied.has(disk.name));
     for (const base of disk.backing ?? [])
@@ -42,11 +53,9 @@ export async function checkRequirements(vm: Vm, values: ParameterValues): Promis
   }
   if (!vm.disks.every(isRaw) || vm.nvram?.format === 'qcow2') await checkStorageDaemon();
   if (vm.nvram) await checkNvram(vm.nvram);
-  if (vm.tpm) await checkSwtpm();
   if (vm.video) await checkVideoFirmware();
   await checkScripts('monitor_scripts', values);
   await checkScripts('host_scripts', values);
-  if (values.transport === 'tls') await checkSyncKey(values.key);
 }
 
 async function checkEmulator(vm: Vm): Promise<void> {

@@ -11,6 +11,8 @@ export interface HostVm {
   readonly is_running: boolean;
   /** Why the parameters or the domain XML cannot be used. The fields below are then empty. */
   readonly config_error: string | undefined;
+  /** Why a file that the start needs cannot be used, such as a disk image or a script. */
+  readonly file_error?: string | undefined;
   readonly memory_mib: number;
   readonly bridges: readonly string[];
   /** What the VM's interfaces lack here, apart from Linux bridges. Each message ends with its remedy. */
@@ -170,11 +172,10 @@ function examineLink({
   return good(says);
 }
 
-function examineDomain({ config_error, is_unbootable, reports_panic }: HostVm): Result[] {
-  if (config_error !== undefined)
-    return [
-      bad(`the next start on this node would fail: ${config_error}`, 'correct the file or the parameter'),
-    ];
+function examineDomain({ config_error, file_error, is_unbootable, reports_panic }: HostVm): Result[] {
+  const error = config_error ?? file_error;
+  if (error !== undefined)
+    return [bad(`the next start on this node would fail: ${error}`, 'correct the file or the parameter')];
   if (is_unbootable)
     return [
       bad(

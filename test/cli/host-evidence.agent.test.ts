@@ -1,14 +1,18 @@
-// What doctor finds on a host whose VM has parameter values that the next start would refuse.
+// What doctor finds on a host whose VM has parameter values or files that the next start would refuse.
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { collectHostEvidence, syncAddressesOf } from '../../src/cli/host-evidence.js';
 import { examineHost } from '../../src/doctor/examine-host.js';
 import type { Finding } from '../../src/doctor/finding.js';
 import type { VmSettings } from '../../src/doctor/settings.js';
 import type { Overview } from '../../src/monitoring/overview.js';
-import { Host } from '../fixtures/host.js';
+import { Host, type DomainOverrides } from '../fixtures/host.js';
 
-async function domainProblems(parameters: Readonly<Record<string, string>>): Promise<readonly Finding[]> {
+async function domainProblems(
+  parameters: Readonly<Record<string, string>>,
+  domain: DomainOverrides = {},
+): Promise<readonly Finding[]> {
   const host = await Host.create();
+  await host.writeDomain(domain);
   vi.stubEnv('PATH', host.env['PATH']);
   onTestFinished(() => {
     vi.unstubAllEnvs();
@@ -33,6 +37,20 @@ test.each([
   ['host_scripts', '/nowhere/host', 'host script /nowhere/host cannot be run'],
 ])('%s=%s is reported', async (name, value, message) => {
   expect(await domainProblems({ [`OCF_RESKEY_${name}`]: value })).toMatchObject([
+    { about: 'domain of vm1 on n1', verdict: 'bad', says: expect.stringContaining(message) as string },
+  ]);
+});
+
+const drive = (device: string, target: string) =>
+  `<disk type='file' device='${device}'><driver name='qemu' type='raw'/><source file='/nowhere/image'/><target ${target}/></disk>`;
+
+test.each<[string, DomainOverrides, string]>([
+  ['disk', { devices: drive('disk', "dev='vda' bus='virtio'") }, 'disk vda: /nowhere/image was not found'],
+  ['CD image', { devices: drive('cdrom', "dev='hdc' bus='ide'") }, 'CD-ROM hdc: cannot read /nowhere/image'],
+  ['kernel', { kernel: '/nowhere/kernel' }, 'cannot read <kernel> /nowhere/kernel'],
+  ['emulator', { emulator: '/nowhere/qemu' }, '<emulator> /nowhere/qemu cannot be run'],
+])('a missing %s is reported', async (_, domain, message) => {
+  expect(await domainProblems({}, domain)).toMatchObject([
     { about: 'domain of vm1 on n1', verdict: 'bad', says: expect.stringContaining(message) as string },
   ]);
 });
