@@ -22,11 +22,17 @@ async function discard(loser: string): Promise<void> {
   await shell(guest, loser, `pcs resource clear vm1-clone ${loser}`);
 }
 
+/** The commands of "Split brain" in docs/troubleshooting.md. */
+const RAISE_ADMIN_EPOCH = String.raw`epoch=$(cibadmin --query | sed -n '1s/.* admin_epoch="\([0-9]*\)".*/\1/p')
+cibadmin --modify --xml-text "<cib admin_epoch='$((epoch + 1))'/>"`;
+
 test('after false confirmations on both nodes, the chosen guest keeps running', async () => {
   const { lab } = guest;
   const keeper = await guest.protected();
   const loser = guest.other(keeper);
   const boots = await coldBoots(guest);
+  // An earlier forced boot leaves such a value.
+  await shell(guest, keeper, `cibadmin --modify --xml-text '<cib admin_epoch="220000000"/>'`);
   await shell(guest, keeper, 'pcs stonith disable fence-n1 fence-n2 --wait');
   for (const network of ['ring', 'sync'] as const) await lab.power.cut(loser, network);
   for (const node of lab.nodes) {
@@ -42,7 +48,7 @@ test('after false confirmations on both nodes, the chosen guest keeps running', 
 
   await lab.power.off(loser);
   await shell(guest, keeper, `pcs resource ban vm1-clone ${loser}`);
-  await shell(guest, keeper, `cibadmin --modify --xml-text '<cib admin_epoch="admin_epoch++"/>'`);
+  await shell(guest, keeper, RAISE_ADMIN_EPOCH);
   for (const network of ['ring', 'sync'] as const) await lab.power.uncut(loser, network);
   await shell(guest, keeper, 'pcs stonith enable fence-n1 fence-n2');
   await lab.power.on(loser);
