@@ -97,7 +97,7 @@ function assessPrimary(
         reason,
         reason === SLOW_LINK_REASON
           ? 'check the speed, load and packet loss of the sync link (see docs/sizing.md)'
-          : `check the guest and its disks on ${node}`,
+          : (fullDiskAdvice(reason, node) ?? `check the guest and its disks on ${node}`),
       );
     case 'syncing':
       return advise(
@@ -108,7 +108,7 @@ function assessPrimary(
       const checkLink = `check the sync link and the other node; ${node} retries automatically (see docs/troubleshooting.md)`;
       const obstacle: Obstacle = missingSecondary(evidence, node) ?? [
         reason,
-        overwriteAdvice(reason) ?? localDiskAdvice(reason) ?? checkLink,
+        overwriteAdvice(reason) ?? localDiskAdvice(reason) ?? fullDiskAdvice(reason, node) ?? checkLink,
       ];
       return advise(...obstacle);
     }
@@ -125,6 +125,13 @@ function overwriteAdvice(reason: string): string | undefined {
 function localDiskAdvice(reason: string): string | undefined {
   if (!reason.includes('stores of the disks')) return undefined;
   return 'mount the same storage on both nodes, or follow "Local disks without disk_mode" in docs/troubleshooting.md';
+}
+
+/** The engine quotes the text of ENOSPC. A secondary's refusal begins with its name. */
+function fullDiskAdvice(reason: string, primary: string): string | undefined {
+  if (!reason.includes('No space left on device')) return undefined;
+  const [, node = primary] = /^(\S+) cannot host a replica/.exec(reason) ?? [];
+  return `free space on ${node}; the engine retries automatically`;
 }
 
 /** Explains why no other node has an instance. Returns undefined if one has. */
@@ -187,7 +194,12 @@ function assessAbsence({ resource, instances }: VmEvidence, cluster: ClusterStat
   const vm = cluster.vms.find(({ id }) => id === resource);
   if (vm?.disabled === true)
     return verdict('stopped', 'the resource is disabled', `pcs resource enable ${vm.clone ?? resource}`);
-  if (!cluster.quorate) return verdict('unknown', ...NO_QUORUM);
+  if (!cluster.quorate) {
+    const [reason, remedy] = NO_QUORUM;
+    const ifLost =
+      'if that is impossible, see "Nothing starts after a node is lost" in docs/troubleshooting.md';
+    return verdict('unknown', reason, `${remedy}; ${ifLost}`);
+  }
   const explain = `run on each node: kemari fence-peer ${resource} --dry-run`;
   const unclean = cluster.nodes.find((node) => node.unclean);
   if (unclean) return verdict('unknown', `${unclean.name} is unreachable and not fenced yet`, explain);

@@ -220,6 +220,30 @@ test.each<[string, ClusterStatus | string, Attributes, VmState, RegExp]>([
     'unknown',
     /not fenced yet/,
   ],
+  [
+    'a lone node after a restart',
+    cluster({ quorum: false, instances: [] }),
+    [],
+    'unknown',
+    /no quorum.*"Nothing starts after a node is lost"/,
+  ],
+  [
+    'a full disk on the secondary',
+    cluster(),
+    [
+      ['solo', 'unprotected: n2 cannot host a replica: failed to write: No space left on device'],
+      ['outdated'],
+    ],
+    'unprotected',
+    /free space on n2/,
+  ],
+  [
+    'a full disk on the primary',
+    cluster(),
+    [['solo', 'unhealthy: guest writes are waiting: No space left on device'], ['outdated']],
+    'unhealthy',
+    /free space on n1/,
+  ],
   ['no guest', cluster(), [['empty'], ['empty']], 'down', /no node runs the guest/],
   [
     'a disabled resource',
