@@ -1,4 +1,4 @@
-import { isRestoring, type FencingConstraint } from '../pacemaker/fencing-constraint.js';
+import { CONSTRAINT_REMEDY, isRestoring, type FencingConstraint } from '../pacemaker/fencing-constraint.js';
 import type { ClusterView } from '../pacemaker/cluster-view.js';
 import { eraOf } from '../common/era.js';
 import { limits } from '../common/limits.js';
@@ -33,8 +33,6 @@ export type Decision =
   | ({ readonly kind: 'acknowledge-outdate'; readonly last_copy: boolean } & PeerRequest)
   | { readonly kind: 'enter-solo'; readonly generation: number; readonly proof: SoloProof }
   | { readonly kind: 'give-up'; readonly reason: string };
-
-export const CONSTRAINT_REMEDY = 'see "Bad fencing constraint" in docs/troubleshooting.md';
 
 const NOTHING: Decision = { kind: 'nothing' };
 

@@ -12,6 +12,8 @@ export interface FencingConstraint {
   readonly engine_id: string;
 }
 
+export const CONSTRAINT_REMEDY = 'see "Bad fencing constraint" in docs/troubleshooting.md';
+
 /** Takes the place of `engine_id` while `kemari restore` writes the disks. */
 export const RESTORE_IN_PROGRESS = '00000000-0000-0000-0000-000000000000';
 

@@ -9,6 +9,7 @@ import {
   type Dependency,
 } from './constraints.js';
 import { isDcOlderThan } from './dc-version.js';
+import { CONSTRAINT_REMEDY, constraintId, parseConstraint } from './fencing-constraint.js';
 import { INFINITY, parseScore, type ResourceSettings } from './resource-settings.js';
 import { idOf, pairsOf } from './resources.js';
 
@@ -32,6 +33,7 @@ export function hazardsOf(cib: Element, vm: ResourceSettings): Hazard[] {
     ...colocationHazards(cib, clone),
     ...preferenceHazards(cib, vm, clone),
     ...operationHazards(vm),
+    ...fencingConstraintHazards(cib, vm),
   ];
   return [...new Map(hazards.map((hazard) => [hazard.next_step, hazard])).values()];
 }
@@ -139,6 +141,16 @@ function operationHazards({ id: resource, operations }: ResourceSettings): Hazar
       reason: `the operation ${id} sets ${parameter_names.join(', ')}: any parameter change restarts the primary`,
       next_step: `pcs resource op remove ${id}${name === 'monitor' ? '' : `; pcs resource op add ${resource} ${name} timeout=${timeout}`}`,
     }));
+}
+
+function fencingConstraintHazards(cib: Element, { id }: ResourceSettings): Hazard[] {
+  if (parseConstraint(id, cib) !== null) return [];
+  return [
+    {
+      reason: `the fencing constraint ${constraintId(id)} is malformed: the guest stops answering if either node fails`,
+      next_step: CONSTRAINT_REMEDY,
+    },
+  ];
 }
 
 /**

@@ -2,7 +2,8 @@
 
 import { expect, test } from 'vitest';
 import type { EngineStatus } from '../../src/engine/messages.js';
-import { CONSTRAINT_REMEDY, decide } from '../../src/fencing/decide.js';
+import { decide } from '../../src/fencing/decide.js';
+import { CONSTRAINT_REMEDY } from '../../src/pacemaker/fencing-constraint.js';
 import { clearColdStart, clearHotPromotion } from '../../src/fencing/promotion/clearance.js';
 import type { Evidence } from '../../src/fencing/evidence.js';
 import { awaitTarget } from '../../src/supervisor/operations/await-target.js';

@@ -1,8 +1,12 @@
 // The second stage of a promotion: verifies in the cluster state that no other node runs the guest or has a later one.
-import { isRestoring, sameConstraint, type FencingConstraint } from '../../pacemaker/fencing-constraint.js';
-import type { ClusterView } from '../../pacemaker/cluster-view.js';
 import {
   CONSTRAINT_REMEDY,
+  isRestoring,
+  sameConstraint,
+  type FencingConstraint,
+} from '../../pacemaker/fencing-constraint.js';
+import type { ClusterView } from '../../pacemaker/cluster-view.js';
+import {
   isComplete,
   isOwn,
   mayTakeOver,

@@ -1,10 +1,9 @@
 // The checks of `kemari force-boot`, and what it may lose. Pure.
 import { eraOf, startEra } from '../../common/era.js';
 import { fingerprintOf, type Candidate } from '../../config/candidate.js';
-import { CONSTRAINT_REMEDY } from '../../fencing/decide.js';
 import { downReason, whyFencingIsUnreliable } from '../../fencing/proof.js';
 import type { ClusterView } from '../../pacemaker/cluster-view.js';
-import { isRestoring } from '../../pacemaker/fencing-constraint.js';
+import { CONSTRAINT_REMEDY, isRestoring } from '../../pacemaker/fencing-constraint.js';
 import type { NodeState } from '../../state/attribute.js';
 import type { DurableState } from '../../state/durable-state.js';
 import { isNew } from '../../state/durable-transition.js';
