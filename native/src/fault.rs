@@ -30,6 +30,8 @@ pub(crate) enum Fault {
     KillOnFailedCheckpoint,
     /// Terminate the only copy of the guest when write-back fails.
     KillOnDiskError,
+    /// Terminate the guest when write-back fails, although the secondary has not stored the same writes.
+    KillBeforePeerStored,
     /// Start an initial sync of a powered-off guest that has no unacknowledged output.
     SyncPoweredOffGuest,
     /// Resume a powered-off guest when its replica is promoted.

@@ -123,6 +123,11 @@ fn detects_only_copy_killed_by_full_disk() {
 }
 
 #[test]
+fn detects_guest_killed_before_the_secondary_has_stored_its_writes() {
+    assert_detected(Fault::KillBeforePeerStored, &[Soundness]);
+}
+
+#[test]
 fn detects_initial_sync_of_powered_off_guest() {
     assert_detected(Fault::SyncPoweredOffGuest, &[Soundness]);
 }

@@ -86,6 +86,11 @@ fn power_off_interval() -> usize {
 }
 
 impl Machine {
+    /// Whether this host has acknowledged disk writes that it has not stored.
+    pub(super) fn is_storing_epoch(&self) -> bool {
+        self.disks.copying.borrow().has_queued_epoch()
+    }
+
     fn new(world: &Rc<World>, node: usize, start: Start) -> Self {
         let at = world.oracle.borrow_mut().boot();
         let disks = SimulatedDisks::new(world, node, start == Start::Cold);

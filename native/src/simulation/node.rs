@@ -357,6 +357,14 @@ impl Node {
             let message = "the engine terminated the only copy after a disk error".to_owned();
             oracle.violated(Invariant::Soundness, message);
         }
+        if matches!(outcome, Err(Fatal::Disk(_)))
+            && (self.world.machine(1 - self.number))
+                .is_some_and(|it| it.borrow().is_storing_epoch())
+        {
+            let message =
+                "the engine terminated the guest while the secondary's disk could still fail";
+            oracle.violated(Invariant::Soundness, message.to_owned());
+        }
         // One step can meet a deadline and create another with the same time, so only a repetition counts.
         let is_running = matches!(outcome, Ok(None)) && !primary.is_forwarding();
         let unhandled = (is_running && due < began && due == still_due).then_some(due);

@@ -3,7 +3,7 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
 use std::time::Duration;
@@ -213,23 +213,62 @@ fn parked_guest_survives_a_temporarily_missing_disk() {
     });
 }
 
+fn mount_tmpfs(folder: &Path, options: &str) {
+    let mut mount = Command::new("mount");
+    mount.args(["-t", "tmpfs", "-o", options, "tmpfs"]);
+    assert!(mount.arg(folder).status().expect("mount").success());
+}
+
+/// Replaces `copy` with a link to a sparse image that has room for a hundred entries. Returns the mount point.
+fn move_to_small_file_system(copy: &Path) -> PathBuf {
+    let small = copy.with_extension("small");
+    fs::create_dir(&small).expect("a folder");
+    mount_tmpfs(&small, "size=400k");
+    let place = small.join("copy");
+    let file = fs::File::create(&place).expect("a copy");
+    file.set_len((ENTRIES * ENTRY_BYTES) as u64)
+        .expect("sparse");
+    fs::remove_file(copy).expect("removed");
+    symlink(&place, copy).expect("linked");
+    small
+}
+
+#[test]
+fn guest_waits_for_space_when_both_copies_are_full() {
+    in_guest_lab(|lab| {
+        let [(first, small), (second, _)] = [1, 2].map(|node| {
+            let (spec, copy) = with_replicated_disk(spec(lab, node), lab, node);
+            (spec, move_to_small_file_system(&copy))
+        });
+        let primary = Engine::start(&first);
+        let mut secondary = Engine::start(&second);
+        primary.promote("cold", 1).expect("cold");
+        primary.wait_state("protected");
+        let mut verifier = WriteVerifier::open();
+        verifier.write(50);
+        for _ in 0..200 {
+            verifier.request_write();
+            verifier.confirmed += 1;
+        }
+        assert_eq!(primary.wait_event("peer-outdated")["generation"], 1);
+        secondary.wait_exit();
+        primary.wait_status("a full disk", |status| status["disks_refuse"] == true);
+        let solo = json!({"command": "enter-solo", "generation": 2});
+        primary.command(solo).expect("enter-solo");
+        mount_tmpfs(&small, "remount,size=4m");
+        for number in 50..250 {
+            assert_eq!(verifier.read_reply(), format!("note {number}\n"));
+        }
+        verifier.check();
+    });
+}
+
 #[test]
 fn full_secondary_disk_outdates_the_replica_and_the_guest_continues() {
     in_guest_lab(|lab| {
         let [(first, _), (second, copy)] =
             [1, 2].map(|node| with_replicated_disk(spec(lab, node), lab, node));
-        // Room for a hundred entries.
-        let small = lab.folder().join("small");
-        fs::create_dir(&small).expect("a folder");
-        let mut mount = Command::new("mount");
-        mount.args(["-t", "tmpfs", "-o", "size=400k", "tmpfs"]);
-        assert!(mount.arg(&small).status().expect("mount").success());
-        let place = small.join("copy");
-        let file = fs::File::create(&place).expect("a copy");
-        file.set_len((ENTRIES * ENTRY_BYTES) as u64)
-            .expect("sparse");
-        fs::remove_file(&copy).expect("removed");
-        symlink(&place, &copy).expect("linked");
+        move_to_small_file_system(&copy);
         let primary = Engine::start(&first);
         let mut secondary = Engine::start(&second);
         primary.promote("cold", 1).expect("cold");

@@ -56,6 +56,13 @@ pub(super) struct Copying {
     pub(super) epochs: u64,
 }
 
+impl Copying {
+    /// Whether a received epoch has yet to reach the disk replica.
+    pub(super) fn has_queued_epoch(&self) -> bool {
+        (self.queue.iter()).any(|item| matches!(item, Item::Epoch(..)))
+    }
+}
+
 struct Sending {
     theirs: Option<ReplicaBitmap>,
     begun: bool,

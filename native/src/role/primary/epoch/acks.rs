@@ -76,12 +76,14 @@ impl<P: Ports> Primary<P> {
         Ok(())
     }
 
-    /// Whether a responsive secondary could take over now.
+    /// Whether a responsive secondary could take over now. One that is still storing an epoch may yet fail at the same
+    /// write, and would then give up its replica.
     fn has_promotable_replica(&self) -> bool {
         let is_responsive = self.peer.link().is_some() && !self.is_peer_silent();
         matches!(self.output.mode(), Mode::Replicated)
             && self.initial_sync.is_none()
             && is_responsive
+            && (!self.output.awaits_peer_disks() || is_injected(Fault::KillBeforePeerStored))
     }
 
     /// Rolls back the transaction in flight, if there is one. Its pages and output join the next epoch (I5).

@@ -130,7 +130,7 @@ impl OutputCommit {
     pub(super) fn may_overlap(&self) -> bool {
         self.overlapped.is_none()
             && self.buffer.sealed().bytes() <= OVERLAP_OUTPUT_BYTES
-            && !matches!(self.peer_disks, PeerDisks::Awaited(_))
+            && !self.awaits_peer_disks()
             && (self.in_flight.as_ref())
                 .is_some_and(|it| it.fallback.is_none() && !it.last && it.writes.is_empty())
     }
@@ -138,6 +138,11 @@ impl OutputCommit {
     /// Whether an acknowledged epoch is waiting for its disk writes to become durable.
     pub fn is_writing_back(&self) -> bool {
         self.write_back.is_some()
+    }
+
+    /// Whether the secondary has yet to confirm that it has stored an epoch.
+    pub(super) fn awaits_peer_disks(&self) -> bool {
+        matches!(self.peer_disks, PeerDisks::Awaited(_))
     }
 
     /// Stops waiting for the secondary's disks. They may diverge from the local disks from now on.
@@ -295,7 +300,7 @@ impl OutputCommit {
         if !disks.is_settled() && !is_injected(Fault::ReleaseBeforeStored) {
             return progress;
         }
-        let is_stored = !matches!(self.peer_disks, PeerDisks::Awaited(_));
+        let is_stored = !self.awaits_peer_disks();
         if let Some(stored) = self.write_back.take_if(|_| is_stored) {
             if self.peer_disks == PeerDisks::UpToDate || is_injected(Fault::ClearBitmapWithoutPeer)
             {
