@@ -132,7 +132,7 @@ export async function specOf({ machine, host, run, sync_mode }: SpecOptions): Pr
       tracker: machine.tracker ?? 'auto',
       kernel: join(image, 'vmlinuz'),
       initrd: join(image, 'initrd.gz'),
-      cmdline: `console=ttyS0 quiet panic=-1 kemari.ip=${addressOf(machine.number)}/24${machine.disk_mode ? ' kemari.root=/dev/vda' : ''}`,
+      cmdline: `console=ttyS0 quiet panic=-1 no_timer_check kemari.ip=${addressOf(machine.number)}/24${machine.disk_mode ? ' kemari.root=/dev/vda' : ''}`,
       console_log: join(folder, 'console'),
       disks: (machine.disk_mode ?? machine.data_disk) ? [disk] : [],
       interfaces: [{ ...first, mac: macOf(machine.number), tap: `k${machine.name}`, bridge: 'br0' }],

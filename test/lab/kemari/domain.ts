@@ -38,7 +38,10 @@ function diskXml({ source, format = 'raw' }: DiskOptions): string {
     </disk>`;
 }
 
-/** Returns the test guest's domain XML in the format of virsh dumpxml. */
+/**
+ * Returns the test guest's domain XML in the format of virsh dumpxml. Linux implies `no_timer_check` under KVM. Under
+ * TCG, a busy host can make that check fail.
+ */
 export function domainXml(options: DomainOptions = {}): string {
   const { number = 1, dirty_pages_per_second = 0, memory_mib = 256, kernel = GUEST_KERNEL, disk } = options;
   return `<domain type='kvm'>
@@ -50,7 +53,7 @@ export function domainXml(options: DomainOptions = {}): string {
     <type arch='x86_64' machine='pc-i440fx-7.2'>hvm</type>
     <kernel>${kernel}</kernel>
     <initrd>${GUEST_INITRD}</initrd>
-    <cmdline>console=ttyS0 quiet panic=-1 kemari.ip=${guestAddress(number)}/24 kemari.dirty=${dirty_pages_per_second}${disk?.has_system ? ' kemari.root=/dev/vda' : ''}</cmdline>
+    <cmdline>console=ttyS0 quiet panic=-1 no_timer_check kemari.ip=${guestAddress(number)}/24 kemari.dirty=${dirty_pages_per_second}${disk?.has_system ? ' kemari.root=/dev/vda' : ''}</cmdline>
   </os>
   <features>
     <acpi/>

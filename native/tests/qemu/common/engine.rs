@@ -67,7 +67,7 @@ pub fn bare_spec(lab: &Lab, node: u8) -> Value {
     (machine["kernel"], machine["initrd"]) = (json!(kernel), Value::Null);
     machine["memory_mib"] = json!(128);
     // Omit `quiet` so that the console shows where a boot failed.
-    machine["cmdline"] = json!("console=ttyS0 panic=-1 kemari.ip=10.77.3.10/24");
+    machine["cmdline"] = json!("console=ttyS0 panic=-1 no_timer_check kemari.ip=10.77.3.10/24");
     machine["console_log"] = json!(folder.join("console"));
     machine["interfaces"][0]["tap"] = json!(format!("kt{node}"));
     machine["interfaces"][0]["bridge"] = json!("br0");
