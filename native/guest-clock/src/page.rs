@@ -26,6 +26,7 @@ pub struct Page {
     vcpus_held: AtomicU32,
     reloads: AtomicU64,
     started_reloads: AtomicU64,
+    internal_errors: AtomicU64,
 }
 
 impl Page {
@@ -125,6 +126,16 @@ impl Page {
     /// Returns the value from [`Page::hold_vcpus`].
     pub fn are_vcpus_held(&self) -> bool {
         self.vcpus_held.load(Ordering::Acquire) != 0
+    }
+
+    /// Records that KVM has failed to run a vCPU. Called in QEMU.
+    pub fn note_internal_error(&self) {
+        self.internal_errors.fetch_add(1, Ordering::AcqRel);
+    }
+
+    /// Returns the number of calls of [`Page::note_internal_error`].
+    pub fn internal_errors(&self) -> u64 {
+        self.internal_errors.load(Ordering::Acquire)
     }
 }
 

@@ -3,6 +3,7 @@
 mod events;
 mod kvmclock;
 mod pit;
+mod run;
 mod tsc;
 mod vcpu_cache;
 
@@ -58,7 +59,7 @@ pub(crate) unsafe fn forward(descriptor: c_int, request: u64, argument: *mut c_v
                 vcpu_cache::note(request == vcpu_cache::GET_REGS);
                 real(descriptor, request, argument)
             }
-            vcpu_cache::RUN => vcpu_cache::run(descriptor),
+            run::RUN => run::run(descriptor),
             _ => real(descriptor, request, argument),
         }
     }

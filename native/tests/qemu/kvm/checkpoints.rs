@@ -8,7 +8,7 @@ use kemari_engine::guest::qemu::Guest;
 use kemari_engine::guest::{AfterSave, Devices, GuestError, RunControl, RunState, Vm};
 use serde_json::json;
 
-use super::firmware::{self, Command, RTC_INDEX, boot, checkpoint, execute, status};
+use super::firmware::{self, COMMAND, Command, RTC_INDEX, boot, checkpoint, execute, status};
 use super::in_kvm_lab;
 use crate::common::eventually;
 use crate::common::guest::start;
@@ -83,6 +83,22 @@ fn state_after_an_internal_error_is_not_committed() {
             }
             let broken = RunState::Broken("internal-error".to_owned());
             assert_eq!(guest.run_state().expect("QEMU answers"), broken);
+        }
+    });
+}
+
+/// The checkpoints follow each other so closely that a resume usually discards QEMU's request to stop.
+#[test]
+fn internal_error_that_coincides_with_a_checkpoint_is_detected() {
+    in_kvm_lab(|lab| {
+        for _ in 0..10 {
+            let mut guest = boot(lab, &firmware::spec(lab, 1), Accel::Kvm);
+            checkpoint(&mut guest, AfterSave::Resume).expect("checkpoint");
+            guest.ram.copy_in(COMMAND, &[Command::FailEmulation as u8]);
+            let error = eventually("a refused checkpoint", || {
+                (0..20).find_map(|_| checkpoint(&mut guest, AfterSave::Resume).err())
+            });
+            assert!(error.to_string().contains("KVM internal error"), "{error}");
         }
     });
 }

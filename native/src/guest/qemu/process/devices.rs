@@ -69,7 +69,10 @@ impl Devices for Guest {
     /// End of file is not enough, because a QEMU crash also closes the pipe.
     fn confirm_state(&mut self) -> Result<(), GuestError> {
         self.monitor.finish_save(self.state_trailer.take())?;
-        if self.monitor.has_internal_error()? {
+        // QEMU's run state misses an error that coincides with a checkpoint.
+        let errors = self.clock.page().internal_errors();
+        let has_new_error = std::mem::replace(&mut self.internal_errors, errors) != errors;
+        if has_new_error || self.monitor.has_internal_error()? {
             return Err(GuestError::Internal);
         }
         Ok(())

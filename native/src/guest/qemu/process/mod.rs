@@ -83,6 +83,8 @@ pub struct Guest {
     gate: StateGate,
     /// The trailer of the last device state read.
     state_trailer: Option<StateTrailer>,
+    /// The number of KVM internal errors before the last checkpoint.
+    internal_errors: u64,
     /// The guest's clocks.
     pub clock: GuestClock,
     vcpus: Vcpus,
@@ -223,6 +225,7 @@ impl Guest {
             ram,
             gate,
             state_trailer: None,
+            internal_errors: 0,
             clock,
             vcpus: Vcpus::default(),
             userfaults: launched.userfaults.zip(Strategy::of(kind, accel)),
