@@ -20,6 +20,7 @@ export type OutputSample = Pick<
   | 'held_packets'
   | 'released_packets'
   | 'checkpoints'
+  | 'ack_wait_ms'
   | 'disks_wait_ms'
   | 'disks_refuse'
   | 'totals'
@@ -40,7 +41,9 @@ export class OutputFlow {
   sample(sample: OutputSample, now: number): void {
     const { sync_mode, interval_ms, latency_budget_ms } = sample.tuning;
     const limit_ms = limits.output_delay_ms + (sync_mode === 'interval' ? interval_ms : latency_budget_ms);
-    const delay_ms = Math.max(this.#currentWaitMs(sample, now), this.#recentDelayMs(sample));
+    // A packet can wait for two acks: that of the checkpoint in flight, and that of its own.
+    const link_ms = 2 * sample.ack_wait_ms;
+    const delay_ms = Math.max(link_ms, this.#currentWaitMs(sample, now), this.#recentDelayMs(sample));
     const isDiskStalled = sample.disks_refuse || sample.disks_wait_ms >= limits.disk_stall_ms;
     if (this.#since !== undefined && (delay_ms >= limit_ms || isDiskStalled)) this.#since = now;
   }

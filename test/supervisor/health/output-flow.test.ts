@@ -61,7 +61,7 @@ test('the flow time resets in every state that suspends output', () => {
 describe('output in the state protected', () => {
   const tuning = { sync_mode: 'adaptive', interval_ms: 2000, latency_budget_ms: 10 } as const;
   const quiet: OutputSample = {
-    ...{ paused_for: null, held_packets: 0, released_packets: 0, checkpoints: 0 },
+    ...{ paused_for: null, held_packets: 0, released_packets: 0, checkpoints: 0, ack_wait_ms: 0 },
     ...{ disks_wait_ms: 0, disks_refuse: false, totals: null, tuning },
   };
   const releases = (releases: number, each_ms: number) => ({
@@ -83,6 +83,11 @@ describe('output in the state protected', () => {
     ['the guest waits at its epoch limit', () => ({ paused_for: 'epoch' })],
     ['a wait ended during the check', (second) => (second < 3 ? { held_packets: 1 } : { checkpoints: 1 })],
     ['each checkpoint is slow', (second) => ({ held_packets: 1, ...releases(second, 1500) })],
+    ['the link became slow late in the check', (second) => (second < 5 ? {} : { ack_wait_ms: 900 })],
+    [
+      'one slow ack is among many fast ones',
+      (second) => ({ ...releases(40 * second, 60), ack_wait_ms: second === 2 ? 1500 : 20 }),
+    ],
     ['a disk has stalled', () => ({ disks_wait_ms: 25_000 })],
     ['a disk is full', () => ({ disks_refuse: true })],
   ])('is delayed if %s', (_, sampleAt) => {
@@ -93,7 +98,7 @@ describe('output in the state protected', () => {
     ['the guest is silent', () => ({})],
     [
       'the guest is busy',
-      (second) => ({ held_packets: 50, disks_wait_ms: 20, ...releases(40 * second, 30) }),
+      (second) => ({ held_packets: 50, ack_wait_ms: 30, disks_wait_ms: 20, ...releases(40 * second, 30) }),
     ],
     [
       'commit=sync pauses the guest at each checkpoint',
