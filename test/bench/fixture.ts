@@ -4,6 +4,7 @@ import type { SyncMode } from './arguments.js';
 import type { Subject } from './rounds.js';
 import { copySystem, createDisks } from './testbed/disks.js';
 import { BenchEngine, withPreload } from './testbed/engine.js';
+import { diskAnswers } from './testbed/guest-shell.js';
 import { startMirrored } from './testbed/mirrored-guest.js';
 import { addressOf, soloVariant, macOf, specOf, type Machine } from './testbed/machine.js';
 import { Pair, guestAnswers, guestIsUp } from './testbed/pair.js';
@@ -116,15 +117,20 @@ export class Fixture {
   }
 
   /**
-   * Reboots the guest if its network has stalled. Under TCG this can happen to an unprotected guest with one vCPU
-   * (docs/limitations.md).
+   * Reboots the guest if its network or disk has stalled. Under TCG this can happen to an unprotected guest with
+   * one vCPU. The disk is affected only with ioeventfd (docs/design-decisions.md).
    */
   async #rebootIfStalled(what: string, address: string, reboot: () => Promise<void>): Promise<boolean> {
-    if (await guestAnswers(this.testbed, address, SILENCE_MS)) return false;
+    if (await this.#answers(address)) return false;
     this.#say(`the ${what} is unresponsive; rebooting it and repeating the round`);
     await reboot();
     await guestIsUp(this.testbed, address);
     return true;
+  }
+
+  async #answers(address: string): Promise<boolean> {
+    if (!(await guestAnswers(this.testbed, address, SILENCE_MS))) return false;
+    return this.#machine.disk_mode === undefined || diskAnswers(this.testbed, address, SILENCE_MS);
   }
 
   async clear(): Promise<void> {

@@ -5,25 +5,11 @@ import * as v from 'valibot';
 import { alternate } from '../rounds.js';
 import type { Settings } from '../settings.js';
 import type { Fixture } from '../fixture.js';
+import { TOOL_MARGIN_MS, inGuest } from '../testbed/guest-shell.js';
 import type { Testbed } from '../testbed/testbed.js';
 import type { FieldName } from '../report/fields.js';
 import type { Results } from '../report/results.js';
 import type { GuestBenchmark } from './benchmark.js';
-
-const SHELL_PORT = 7022;
-const TOOL_MARGIN_MS = 60_000;
-
-/** Runs a line in the guest's shell and returns all that it prints. */
-export function inGuest(
-  testbed: Testbed,
-  address: string,
-  line: string,
-  timeout_ms: number,
-): Promise<string> {
-  const script = 'exec 3<>"/dev/tcp/$0/$1"; echo "$2; exit" >&3; cat <&3';
-  const command = ['bash', '-c', script, address, String(SHELL_PORT), line];
-  return testbed.client.run(command, { timeout_ms: timeout_ms + TOOL_MARGIN_MS });
-}
 
 const way = v.object({ iops: v.number(), bw_bytes: v.number() });
 const report = v.object({ jobs: v.tuple([v.object({ read: way, write: way })]) });

@@ -4,7 +4,8 @@ import { mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { PROJECT } from '../../lab/project.js';
-import { inGuest, initializePgbench, parsePgbench } from '../measures/disks.js';
+import { initializePgbench, parsePgbench } from '../measures/disks.js';
+import { inGuest } from '../testbed/guest-shell.js';
 import type { Settings } from '../settings.js';
 import type { Testbed } from '../testbed/testbed.js';
 
