@@ -125,9 +125,10 @@ pub fn acks_are_withheld(
         (proxy.withheld() > 0).then_some(())
     });
     let answers = traffic.answers();
-    // The guest may still be paused at the epoch limit when the link times out.
-    let status = first.wait_status("frozen, and the guest runs", |status| {
-        frozen(status) && status["guest"] == "running"
+    // The guest may still be paused at the epoch limit when the link times out. Under nested KVM, it then needs
+    // seconds to answer.
+    let status = first.wait_status("frozen, and the running guest has answered", |status| {
+        frozen(status) && status["guest"] == "running" && status["held_packets"].as_u64() > Some(0)
     });
     assert_eq!(status["peer"]["connected"], false);
     let released = status["released_packets"].clone();
