@@ -233,6 +233,23 @@ fn move_to_small_file_system(copy: &Path) -> PathBuf {
     small
 }
 
+/// Confirms 50 writes, requests 200 more, and waits until the secondary has exited for lack of space.
+fn fill_the_secondary(first: &Value, second: &Value) -> (Engine, Engine, WriteVerifier) {
+    let primary = Engine::start(first);
+    let mut secondary = Engine::start(second);
+    primary.promote("cold", 1).expect("cold");
+    primary.wait_state("protected");
+    let mut verifier = WriteVerifier::open();
+    verifier.write(50);
+    for _ in 0..200 {
+        verifier.request_write();
+        verifier.confirmed += 1;
+    }
+    assert_eq!(primary.wait_event("peer-outdated")["generation"], 1);
+    secondary.wait_exit();
+    (primary, secondary, verifier)
+}
+
 #[test]
 fn guest_waits_for_space_when_both_copies_are_full() {
     in_guest_lab(|lab| {
@@ -240,18 +257,7 @@ fn guest_waits_for_space_when_both_copies_are_full() {
             let (spec, copy) = with_replicated_disk(spec(lab, node), lab, node);
             (spec, move_to_small_file_system(&copy))
         });
-        let primary = Engine::start(&first);
-        let mut secondary = Engine::start(&second);
-        primary.promote("cold", 1).expect("cold");
-        primary.wait_state("protected");
-        let mut verifier = WriteVerifier::open();
-        verifier.write(50);
-        for _ in 0..200 {
-            verifier.request_write();
-            verifier.confirmed += 1;
-        }
-        assert_eq!(primary.wait_event("peer-outdated")["generation"], 1);
-        secondary.wait_exit();
+        let (primary, _secondary, mut verifier) = fill_the_secondary(&first, &second);
         primary.wait_status("a full disk", |status| status["disks_refuse"] == true);
         let solo = json!({"command": "enter-solo", "generation": 2});
         primary.command(solo).expect("enter-solo");
@@ -269,18 +275,7 @@ fn full_secondary_disk_outdates_the_replica_and_the_guest_continues() {
         let [(first, _), (second, copy)] =
             [1, 2].map(|node| with_replicated_disk(spec(lab, node), lab, node));
         move_to_small_file_system(&copy);
-        let primary = Engine::start(&first);
-        let mut secondary = Engine::start(&second);
-        primary.promote("cold", 1).expect("cold");
-        primary.wait_state("protected");
-        let mut verifier = WriteVerifier::open();
-        verifier.write(50);
-        for _ in 0..200 {
-            verifier.request_write();
-            verifier.confirmed += 1;
-        }
-        assert_eq!(primary.wait_event("peer-outdated")["generation"], 1);
-        secondary.wait_exit();
+        let (primary, secondary, mut verifier) = fill_the_secondary(&first, &second);
         let last = secondary.last_line();
         assert!(
             last.contains("failed to write buffered guest data to") && last.contains("copy-2"),
