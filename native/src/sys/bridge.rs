@@ -52,9 +52,12 @@ pub fn flush_bridge_fdb(bridge: &str) -> io::Result<()> {
 pub fn parse_ack(answer: &[u8]) -> io::Result<()> {
     let answer = NetlinkMessage::<RouteNetlinkMessage>::deserialize(answer)
         .map_err(|error| io::Error::other(error.to_string()))?;
-    match answer.payload {
-        NetlinkPayload::Error(error) if error.code.is_some() => Err(error.to_io()),
-        NetlinkPayload::Error(_) => Ok(()),
-        _ => Err(io::ErrorKind::InvalidData.into()),
+    let NetlinkPayload::Error(ack) = answer.payload else {
+        return Err(io::ErrorKind::InvalidData.into());
+    };
+    match ack.raw_code().checked_abs() {
+        Some(0) => Ok(()),
+        Some(errno) => Err(io::Error::from_raw_os_error(errno)),
+        None => Err(io::ErrorKind::InvalidData.into()),
     }
 }
