@@ -1,15 +1,18 @@
-//! Fuzzes the failover ingress buffer. It must stay bounded, preserve order and keep only frames for the guest.
+//! Fuzzes the failover ingress buffer. It must stay bounded, preserve order and keep exactly the frames for the guest.
 //!
 //! Input: records of `{ u8 what, u8 seconds, u16 length, length bytes }`. Bits of `what`: 0-1 destination, 2 heartbeat from
 //! the primary, 3 long frame, 4 use the interface in bits 5-7.
 
 use std::time::{Duration, Instant};
 
+use kemari_engine::interfaces::{frame_of, packet_of};
 use kemari_engine::limits::MIRRORED_INPUTS_MAX_BYTES;
 use kemari_engine::role::ingress_buffer::IngressBuffer;
 
 const GUEST: [u8; 6] = [0x52, 0x54, 0, 0x6b, 0, 1];
 const OTHER: [u8; 6] = [0x52, 0x54, 0, 0x6b, 0, 2];
+/// A `virtio_net_hdr` without offloads.
+const HEADER: [u8; 10] = [0; 10];
 
 pub fn run(data: &[u8]) {
     let mut now = Instant::now();
@@ -41,22 +44,28 @@ pub fn run(data: &[u8]) {
         };
         // Default to the second interface.
         let number = if what & 16 == 0 { 1 } else { what >> 5 };
-        let mut frame = [&[number], address, body].concat();
+        let mut frame = [address, body].concat();
         if what & 8 != 0 {
             frame.resize(frame.len() + 60_000, *what);
         }
-        buffer.take(&frame, now);
-        given.push(frame);
+        let packet = packet_of(number, &[&HEADER[..], &frame].concat());
+        let is_buffering = buffer.time_until_start(now).is_none();
+        buffer.take(&packet, now);
         let kept: Vec<&[u8]> = buffer.recent(now).collect();
+        if is_buffering && number == 1 && !address.is_empty() && frame.get(6..12) != Some(&GUEST) {
+            assert!(
+                kept.last() == Some(&&packet[..]),
+                "a frame for the guest was dropped"
+            );
+        }
+        given.push(packet);
         let bytes: usize = kept.iter().map(|frame| frame.len()).sum();
         assert!(bytes <= MIRRORED_INPUTS_MAX_BYTES);
         // The buffered frames must be a subsequence of the input.
         let mut from = given.iter();
         for packet in kept {
-            let (number, frame) = packet
-                .split_first()
-                .expect("the packet has an interface number");
-            let guest = [OTHER, GUEST][usize::from(*number)];
+            let (number, frame) = frame_of(packet).expect("the packet has a number and a header");
+            let guest = [OTHER, GUEST][number];
             assert!(
                 frame.starts_with(&guest)
                     || frame.starts_with(&[0xff; 6])
