@@ -5,6 +5,7 @@ import { assertConnectionIntact, type Answers } from '../lab/traffic/answers.js'
 import type { ProtectedGuest } from '../scenarios/protected-guest.js';
 import { SplitBrainDetector } from '../scenarios/split-brain-detector.js';
 import type { Fault, FaultContext } from './fault.js';
+import { fencingFinished } from './pending-fencing.js';
 
 export interface Outcome {
   readonly fault: string;
@@ -75,6 +76,7 @@ async function injectAndVerify(
   }
   await fault.end?.(context);
   if (!fault.mayReboot) await traffic.answered(pace.replies, TIMEOUT_MS);
+  if (!is_planned) await fencingFinished(lab, TIMEOUT_MS);
   await (is_planned ? lab.idle(lab.nodes[0] ?? '') : lab.settled(TIMEOUT_MS));
   const now = await guest.protected();
   const protected_after_ms = Date.now() - began_ms;
