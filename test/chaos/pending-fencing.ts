@@ -4,7 +4,8 @@ import { descendants, parseXml } from '../../src/common/xml.js';
 import type { Lab } from '../lab/lab.js';
 import { waitFor } from '../lab/wait-for.js';
 
-const HISTORY = ['stonith_admin', '--history', '*', '--output-as=xml'];
+/** Without --verbose, the history lists only the last completed action. */
+const HISTORY = ['stonith_admin', '--history', '*', '--verbose', '--output-as=xml'];
 
 /** Waits until no node has a pending fencing request, and until Pacemaker runs on every node. */
 export async function fencingFinished(lab: Lab, timeout_ms: number): Promise<void> {
