@@ -317,6 +317,14 @@ impl Node {
         true
     }
 
+    /// Whether the engine's peer has acknowledged disk writes that it has not stored.
+    fn is_peer_storing_epoch(&self) -> bool {
+        let peer = self.engine.shared_status.snapshot().peer.node;
+        peer.map(|name| name[1..].parse().expect("a node name has a number"))
+            .and_then(|number| self.world.machine(number))
+            .is_some_and(|machine| machine.borrow().is_storing_epoch())
+    }
+
     /// Reports a delta base mismatch. The secondary rejects such a delta, but the primary must never send one.
     fn check_bases(&self) {
         let error = self.engine.shared_status.snapshot().last_error;
@@ -357,10 +365,7 @@ impl Node {
             let message = "the engine terminated the only copy after a disk error".to_owned();
             oracle.violated(Invariant::Soundness, message);
         }
-        if matches!(outcome, Err(Fatal::Disk(_)))
-            && (self.world.machine(1 - self.number))
-                .is_some_and(|it| it.borrow().is_storing_epoch())
-        {
+        if matches!(outcome, Err(Fatal::Disk(_))) && self.is_peer_storing_epoch() {
             let message =
                 "the engine terminated the guest while the secondary's disk could still fail";
             oracle.violated(Invariant::Soundness, message.to_owned());
