@@ -118,8 +118,9 @@ fn kvmclock_advances_while_the_guest_is_paused() {
             guest.resume().expect("resume");
             let before = Instant::now();
             guest.pause().expect("pause");
-            let after = Instant::now();
             let clock = kvmclock(&mut guest).expect("kvmclock section in the device state");
+            // If the vCPU has not run yet, the save resumes and stops QEMU. QEMU then reads kvmclock again.
+            let after = Instant::now();
             if let Some((earlier_before, earlier_after, earlier_clock)) = earlier {
                 let passed = clock.checked_sub(earlier_clock).expect("never back");
                 println!("round {round}: {passed:?}");
