@@ -15,7 +15,7 @@ import {
   type Kind,
 } from './parameter-kinds.js';
 import { mebibytes, mebibytesPerSecond, microseconds, milliseconds, percent, whole } from './quantities.js';
-import { syncAddresses } from './sync-address.js';
+import { syncAddresses, witnessHosts } from './sync-address.js';
 
 /** The range from which a VM without sync_port gets its port. */
 export const FIRST_SYNC_PORT = 7900;
@@ -94,6 +94,15 @@ shows which one is in use, and why. The parameter transport still decides about 
     short: 'Path of the shared key',
     long: `Path of the key that "kemari keygen" created. The file must be identical on every node and accessible only
 to root.`,
+  }),
+  witness: parameter({
+    kind: witnessHosts,
+    fallback: '',
+    short: 'Hosts that run a witness',
+    long: `The hosts that run "kemari witness", each as HOST or HOST:PORT. With a witness, the guest continues after a
+node failure without waiting for the fencing. Name the host of the quorum device, or all nodes of a larger cluster:
+"n1 n2 n3". The two nodes of the VM use the first other host that answers. They read the key witness.key from the
+directory of the sync key. "kemari tune" sets this parameter.`,
   }),
   sync_mode: parameter({
     kind: oneOf('adaptive', 'event', 'interval', 'compare'),

@@ -1,4 +1,4 @@
-// Parses the sync_address parameter and the kemari-sync-address node attribute.
+// Parses the parameters sync_address and witness, and the kemari-sync-address node attribute.
 import { BlockList, isIP, isIPv4, isIPv6 } from 'node:net';
 import { listEntries, refused, type Kind } from './parameter-kinds.js';
 
@@ -66,5 +66,25 @@ export const syncAddresses: Kind<SyncAddresses | undefined> = {
     return found.size >= 2
       ? { value: found }
       : refused(`a list of at least two nodes, such as ${EXAMPLE}`, text);
+  },
+};
+
+/** Corosync supports 32 nodes, and a quorum device. */
+const WITNESS_HOSTS_MAX = 33;
+
+export const witnessHosts: Kind<readonly SyncAddress[]> = {
+  type: 'string',
+  noun: `up to ${WITNESS_HOSTS_MAX} hosts`,
+  parse(text) {
+    const value: SyncAddress[] = [];
+    for (const entry of text.split(/[;,\s]+/).filter((one) => one !== '')) {
+      const parsed = parseSyncAddress(entry);
+      if (!parsed || isWildcard(parsed.address))
+        return refused('hosts such as "qnetd.example.org" or "n1 n2 n3:7899"', entry);
+      value.push(parsed);
+    }
+    return value.length <= WITNESS_HOSTS_MAX
+      ? { value }
+      : { error: `names ${value.length} hosts: at most ${WITNESS_HOSTS_MAX} are allowed` };
   },
 };

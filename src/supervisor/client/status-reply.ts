@@ -2,6 +2,7 @@ import type { ErrorCode } from '../../common/error.js';
 import type { ReportedEngineStatus } from '../../engine/messages.js';
 import type { NodeState } from '../../state/attribute.js';
 import type { DurableState } from '../../state/durable-state.js';
+import type { WitnessStatus } from '../../state/witness-attribute.js';
 import type { DatedCondition } from '../health/condition.js';
 import type { Phase } from '../health/decide-monitor.js';
 import type { Flow } from '../health/output-flow.js';
@@ -36,4 +37,6 @@ export interface StatusReply {
   readonly engine: ReportedEngineStatus | null;
   /** The instance must restart to apply a parameter change. */
   readonly restart_due: boolean;
+  /** Absent without the parameter witness. */
+  readonly witness?: WitnessStatus;
 }

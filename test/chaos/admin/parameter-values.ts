@@ -27,6 +27,8 @@ export const VALUES: Readonly<Record<ParameterName, Values>> = {
   transport: { lasting: ['plain'] },
   rdma: { lasting: ['true'] },
   key: { lasting: [OTHER_KEY], unusable: ['/etc/kemari/missing.key'] },
+  // No witness runs in this cluster, so the pair is not armed.
+  witness: { brief: ['n1 n2 n3'] },
   sync_mode: { lasting: ['event', 'interval', 'compare'] },
   commit: { lasting: ['sync'] },
   latency_budget: { lasting: ['0', '20ms'] },
