@@ -15,11 +15,15 @@ const SINGLE_LINK = `  interface {
     knet_pong_count: 2
   }`;
 
-const device = ({ qdevice_timeout_ms }: LabSettings) => `  device {
+const timers = (settings: LabSettings) => `  token: ${settings.token_ms}
+  token_coefficient: ${settings.token_coefficient_ms}
+  consensus: ${settings.consensus_ms}
+`;
+
+const device = ({ default_timers, qdevice_timeout_ms }: LabSettings) => `  device {
     model: net
     votes: 1
-    timeout: ${qdevice_timeout_ms}
-    net {
+${default_timers ? '' : `    timeout: ${qdevice_timeout_ms}\n`}    net {
       host: ${QNETD_ADDRESS}
       algorithm: ffsplit
       tls: off
@@ -39,10 +43,7 @@ ${settings.rings.map((ring, number) => `    ring${number}_addr: ${inventory.addr
   version: 2
   cluster_name: lab
   transport: knet
-  token: ${settings.token_ms}
-  token_coefficient: ${settings.token_coefficient_ms}
-  consensus: ${settings.consensus_ms}
-  crypto_cipher: aes256
+${settings.default_timers ? '' : timers(settings)}  crypto_cipher: aes256
   crypto_hash: sha256
 ${settings.rings.length === 1 ? SINGLE_LINK : ''}
 }

@@ -14,6 +14,8 @@ export interface LabSettings {
   readonly qdevice_timeout_ms: number;
   /** The time that the fence agent takes before it powers a node off. */
   readonly fence_duration_s: number;
+  /** corosync.conf has no timers, as after `pcs cluster setup`. The timers here are then Corosync's defaults. */
+  readonly default_timers: boolean;
   /** Corosync's token time-out, in ms. */
   readonly token_ms: number;
   /** What Corosync adds to the token time-out for each node beyond two, in ms. */
@@ -36,6 +38,8 @@ export interface LabSettings {
 export interface LabOptions {
   nodes?: number;
   spare_nodes?: number;
+  /** Configures Corosync as pcs does: with two links and no timers. Overrides `links` and the timers below. */
+  default_timers?: boolean;
   /** The number of Corosync links. Default: 1. */
   links?: 1 | 2;
   qdevice?: boolean;
@@ -56,8 +60,18 @@ export interface LabOptions {
   xen?: boolean;
 }
 
+/** The values that Corosync uses if corosync.conf has none. */
+function corosyncDefaults({ nodes = 2, spare_nodes = 0 }: LabOptions) {
+  const [token_ms, token_coefficient_ms] = [3000, 650];
+  const runtime_token_ms = token_ms + Math.max(nodes + spare_nodes - 2, 0) * token_coefficient_ms;
+  const consensus_ms = Math.round(runtime_token_ms * 1.2);
+  return { links: 2, token_ms, token_coefficient_ms, consensus_ms, qdevice_timeout_ms: 10_000 } as const;
+}
+
 /** Applies the defaults. */
-export function labSettings(options: LabOptions = {}): LabSettings {
+export function labSettings(given: LabOptions = {}): LabSettings {
+  const { default_timers = false } = given;
+  const options = default_timers ? { ...given, ...corosyncDefaults(given) } : given;
   const token_ms = options.token_ms ?? (options.links === 2 ? 2000 : 1000);
   const nodes = options.nodes ?? 2;
   const spare_nodes = options.spare_nodes ?? 0;
@@ -67,7 +81,7 @@ export function labSettings(options: LabOptions = {}): LabSettings {
   const { links = 1, qdevice = false, qdevice_timeout_ms = 10_000, fence_duration_s = 0 } = options;
   return {
     ...{ nodes, spare_nodes, own_clocks, debian, xen, qdevice, qdevice_timeout_ms, fence_duration_s },
-    ...{ token_ms, token_coefficient_ms, consensus_ms, boot_delay_ms },
+    ...{ default_timers, token_ms, token_coefficient_ms, consensus_ms, boot_delay_ms },
     rings: links === 2 ? ['ring', 'ring1'] : ['ring'],
   };
 }

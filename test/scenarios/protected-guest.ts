@@ -27,6 +27,13 @@ export interface HostOptions extends LabOptions {
   readonly sync_attributes?: boolean;
 }
 
+export interface ArmedPair {
+  readonly primary: string;
+  readonly secondary: string;
+  /** The witness's host, as the primary reports it. */
+  readonly witness: string;
+}
+
 export class ProtectedGuest {
   readonly lab: Lab;
   readonly resource: string;
@@ -91,6 +98,23 @@ export class ProtectedGuest {
       },
       { timeout_ms: PROTECT_TIMEOUT_MS, interval_ms: 300 },
     );
+  }
+
+  /** Waits until the guest is protected and both of its nodes report that the pair is armed. */
+  async armed(timeout_ms = PROTECT_TIMEOUT_MS): Promise<ArmedPair> {
+    const armedWith = async (node: string) => {
+      const { witness } = await resourceStatus(this.lab, node, this.resource);
+      if (witness?.armed && witness.host !== null) return witness.host;
+      throw new Error(`${node} is not armed: ${witness?.reason ?? 'the parameter witness is not set'}`);
+    };
+    const find = async () => {
+      const primary = await this.primary();
+      const { state, peer } = await this.engine(primary);
+      if (state !== 'protected' || !peer) throw new Error(`${this.resource} on ${primary} is ${state}`);
+      const [witness] = await Promise.all([armedWith(primary), armedWith(peer.node)]);
+      return { primary, secondary: peer.node, witness };
+    };
+    return waitFor(`${this.resource} to be armed`, find, { timeout_ms, interval_ms: 300 });
   }
 
   /** Returns the promoted node, as reported by any running node. */

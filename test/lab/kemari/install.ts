@@ -26,16 +26,21 @@ export async function installKemari(lab: Lab): Promise<void> {
 
 /** Runs `kemari keygen` on the first host and copies the key to the others. */
 export async function shareKey(lab: Lab): Promise<void> {
-  const [first, ...others] = lab.machines;
-  if (first === undefined) return;
-  await lab.node(first).run(['kemari', 'keygen', '--force']);
-  const key = await lab.node(first).run(['cat', SYNC_KEY]);
+  await lab.node(lab.machines[0] ?? '').run(['kemari', 'keygen', '--force']);
+  await copyKey(lab, SYNC_KEY);
+}
+
+/** Copies a key file from the first host to the others, and returns its contents. */
+export async function copyKey(lab: Lab, path: string): Promise<string> {
+  const [first = '', ...others] = lab.machines;
+  const key = await lab.node(first).run(['cat', path]);
   await Promise.all(
     others.map(async (name) => {
       const node = lab.node(name);
       // Restrict the permissions before writing the key.
-      await node.run(['install', '-D', '-m', '600', '/dev/null', SYNC_KEY]);
-      await node.run(['tee', SYNC_KEY], { input: key });
+      await node.run(['install', '-D', '-m', '600', '/dev/null', path]);
+      await node.run(['tee', path], { input: key });
     }),
   );
+  return key;
 }

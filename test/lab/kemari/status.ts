@@ -28,10 +28,18 @@ export interface EngineStatus {
   readonly promotion_us: { readonly load: number; readonly total: number } | null;
 }
 
+export interface WitnessStatus {
+  readonly armed: boolean;
+  readonly host: string | null;
+  readonly reason: string | null;
+  readonly failover_waits: string | null;
+}
+
 export interface ResourceStatus {
   readonly phase: string;
   readonly failure: { readonly message: string } | null;
   readonly engine: EngineStatus | null;
+  readonly witness?: WitnessStatus | null;
 }
 
 /** Returns the resource status on a node. Throws if the supervisor does not respond. */

@@ -83,6 +83,8 @@ mount -t tmpfs -o mode=1777 tmpfs /tmp
 # Restore the addresses that a test has changed.
 [ ! -e /etc/lab-addresses ] || ip -batch /etc/lab-addresses
 
+[ ! -e /etc/lab-witness ] || /run/project/test/lab/node/start-witness.sh /run/witness.pid /var/log/witness.log
+
 # A spare node stays outside the cluster.
 ! grep -qx " *name: $node" /etc/corosync/corosync.conf || /run/project/test/lab/node/start-cluster.sh
 echo "node $number has booted"
