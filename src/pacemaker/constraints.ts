@@ -26,6 +26,15 @@ export interface Colocation extends Dependency {
   readonly score: number;
 }
 
+/** An action of `other` that Pacemaker completes before `own_action`, if one transition has both. */
+export interface Prerequisite {
+  readonly id: string;
+  /** A top-level resource. */
+  readonly other: Element;
+  readonly action: string;
+  readonly own_action: string;
+}
+
 /** One side of a constraint: the ids that it names, and their action or role. */
 interface Side {
   readonly ids: readonly string[];
@@ -110,18 +119,47 @@ function othersOf(cib: Element, resource: Element, [first, second]: readonly [Si
     .filter((one) => namesOf(cib, one).some((name) => first.ids.includes(name)));
 }
 
+/** The earlier and the later sides of an order constraint. */
+function pairsOfOrder(order: Element): [Side, Side][] {
+  const action = order.attributes.get('first-action');
+  const then = sideOf(order, 'then', order.attributes.get('then-action') ?? action);
+  return [[sideOf(order, 'first', action), then], ...pairsOfSets(order, 'action', false)];
+}
+
+const INVERSE: Readonly<Record<string, string>> = {
+  start: 'stop',
+  stop: 'start',
+  promote: 'demote',
+  demote: 'promote',
+};
+
+/** Covers orders of every kind, and the reverse direction of symmetrical orders. */
+export function prerequisitesOf(cib: Element, resource: Element): Prerequisite[] {
+  const invert = ({ ids, detail = 'start' }: Side): Side => ({ ids, detail: INVERSE[detail] });
+  return descendants(cib, 'rsc_order').flatMap((order) => {
+    const pairs = pairsOfOrder(order);
+    const isOneWay =
+      isNo(order.attributes.get('symmetrical')) || order.attributes.get('kind') === 'Serialize';
+    const reversed = isOneWay
+      ? []
+      : pairs.map(([first, then]): [Side, Side] => [invert(then), invert(first)]);
+    return [...pairs, ...reversed].flatMap((pair) =>
+      othersOf(cib, resource, pair).map((other) => ({
+        ...{ id: idOf(order), other },
+        action: pair[0].detail ?? 'start',
+        own_action: pair[1].detail ?? 'start',
+      })),
+    );
+  });
+}
+
 /** The orders by which Pacemaker restarts `resource` when it starts or promotes another one. */
 export function restartOrdersOf(cib: Element, resource: Element): Dependency[] {
   return descendants(cib, 'rsc_order').flatMap((order) => {
     const { attributes } = order;
     const kind = attributes.get('kind') ?? (attributes.get('score') === '0' ? 'Optional' : 'Mandatory');
     if (kind !== 'Mandatory' || isNo(attributes.get('symmetrical'))) return [];
-    const action = attributes.get('first-action');
-    const plain: [Side, Side] = [
-      sideOf(order, 'first', action),
-      sideOf(order, 'then', attributes.get('then-action') ?? action),
-    ];
-    return [plain, ...pairsOfSets(order, 'action', false)]
+    return pairsOfOrder(order)
       .filter(([, then]) => (then.detail ?? 'start') === 'start')
       .flatMap((pair) =>
         othersOf(cib, resource, pair).map((other) => ({
