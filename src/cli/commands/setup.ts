@@ -6,17 +6,48 @@ export const setupCommands: readonly Command[] = [
     name: 'keygen',
     summary: 'Generate the key that authenticates the nodes',
     kind: 'operator',
-    arguments: [{ name: 'file', required: false, summary: 'Key file (default: /etc/kemari/sync.key)' }],
+    arguments: [
+      { name: 'file', required: false, summary: 'Key file (default: /etc/kemari/sync.key or witness.key)' },
+    ],
     switches: [
+      { name: 'witness', summary: 'Generate the witness key instead of the sync key' },
       { name: 'force', summary: 'Overwrite an existing key' },
       { name: 'json', summary: 'Print one JSON object' },
     ],
-    examples: [['kemari keygen', 'Run once, then copy the key to the other nodes']],
+    examples: [
+      ['kemari keygen', 'Run once, then copy the key to the other nodes'],
+      ['kemari keygen --witness', 'Run once, then copy the key to the other nodes and the witness'],
+    ],
     run: async (_env, given) =>
       (await import('../keygen.js')).keygen({
         file: given.arguments[0],
+        witness: given.switches.has('witness'),
         force: given.switches.has('force'),
         json: given.switches.has('json'),
+      }),
+  },
+  {
+    name: 'witness',
+    summary: 'Run a witness on a third machine',
+    description:
+      'Run a witness in the foreground, until SIGTERM or SIGINT. With its grant, a guest continues without waiting for the fencing. The witness logs to standard error and stores nothing on disk. The exit code is 1 if the address or port is unavailable, 3 for invalid usage, and 5 if a key is missing, invalid or not private.',
+    kind: 'operator',
+    options: [
+      { name: 'listen', value: 'ADDRESS', summary: 'Listen only on this IP address (default: all)' },
+      { name: 'port', value: 'PORT', summary: 'UDP port (default: 7899)' },
+      {
+        name: 'key',
+        value: 'FILE',
+        summary:
+          'Key of one cluster (default: /etc/kemari/witness.key and /etc/kemari/witness.d/*.key). Repeatable.',
+      },
+    ],
+    examples: [['kemari witness', 'Serve all clusters whose keys are in /etc/kemari']],
+    run: async (_env, given) =>
+      (await import('../witness.js')).witness({
+        listen: given.options.get('listen')?.at(-1),
+        port: given.options.get('port')?.at(-1),
+        keys: given.options.get('key') ?? [],
       }),
   },
   {
