@@ -12,6 +12,15 @@ groups:
           summary: VM {{ $labels.vm }} is not protected
           description: Run "kemari status {{ $labels.vm }}" on a cluster node for the reason and the next step.
 
+      - alert: KemariNotArmed
+        expr: max by (vm) (kemari_vm_witness_armed == bool 0 and on (instance, vm) kemari_vm_protected == 1) == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: VM {{ $labels.vm }} cannot use its witness
+          description: After a node failure, clients would wait for the fencing. Run "kemari status {{ $labels.vm }}" on a cluster node for the reason.
+
       - alert: KemariFrozen
         expr: max by (vm) (kemari_vm_state{state="frozen"}) == 1
         for: 15s

@@ -1,11 +1,11 @@
 // `kemari status --check` and `--wait`.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { monotonic } from '../common/clock.js';
+import { monotonic, wallClock } from '../common/clock.js';
 import { limits } from '../common/limits.js';
 import type { Environment } from '../common/paths.js';
 import { printable } from '../common/printable.js';
 import { writeAll } from '../common/write-all.js';
-import { readOverview, type Overview } from '../monitoring/overview.js';
+import { readOverview, type Overview, type VmOverview } from '../monitoring/overview.js';
 
 /** Lists what keeps the check from passing. A disabled VM counts only if the operator has named it. Pure. */
 export function obstacles({ cluster, vms }: Overview, isNamed: boolean): string[] {
@@ -43,4 +43,22 @@ export async function awaitProtection(
     }
     await sleep(Math.min(limits.tick_ms, timeout_ms - waited_ms));
   }
+}
+
+/** The protected VMs that have a witness but cannot use it. Pure. */
+export function unarmed({ vms }: Overview): VmOverview[] {
+  return vms.filter(({ protection }) => protection.protected && protection.witness?.armed === false);
+}
+
+/** Reads the overview again while an unarmed pair has been protected for less time than arming may take. */
+export async function awaitArming(first: Overview, read: () => Promise<Overview>): Promise<Overview> {
+  const began = monotonic();
+  const isRecent = ({ protection: { since_ms } }: VmOverview) =>
+    since_ms === null || wallClock() - since_ms < limits.arming_ms;
+  let overview = first;
+  while (unarmed(overview).some(isRecent) && monotonic() - began < limits.arming_ms) {
+    await sleep(limits.tick_ms);
+    overview = await read();
+  }
+  return overview;
 }

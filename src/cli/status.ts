@@ -8,7 +8,7 @@ import { describeInstance } from '../monitoring/describe-instance.js';
 import { readOverview, type Overview, type VmOverview } from '../monitoring/overview.js';
 import { readHazards, type Hazards } from '../monitoring/read-hazards.js';
 import { summarize } from '../monitoring/summary.js';
-import { awaitProtection, obstacles } from './check-protection.js';
+import { awaitArming, awaitProtection, obstacles, unarmed } from './check-protection.js';
 
 export interface StatusOptions {
   readonly resource: string | undefined;
@@ -24,14 +24,14 @@ export interface StatusOptions {
 /**
  * `kemari status`: prints the protection of every VM, and the details of the instances on this node.
  * @returns 7 if no instance runs here; with `check` or `wait`, 1 unless all VMs are protected; with `check`,
- * also 1 if there is a hazard
+ * also 1 if there is a hazard or an unarmed pair
  */
 export async function status(options: StatusOptions, env: Environment): Promise<number> {
   const resource = options.resource === undefined ? undefined : resourceOfArgument(options.resource, env);
   const timeout_ms = timeoutOf(options);
-  const overview = await (options.wait
-    ? awaitProtection(env, resource, timeout_ms)
-    : readOverview(env, resource));
+  const read = () => readOverview(env, resource);
+  const first = await (options.wait ? awaitProtection(env, resource, timeout_ms) : read());
+  const overview = options.check ? await awaitArming(first, read) : first;
   const hazards = await readHazards(overview);
   const isCheck = options.check || options.wait;
   if (options.json) {
@@ -46,6 +46,7 @@ export async function status(options: StatusOptions, env: Environment): Promise<
   } else writeAll(1, `${format(overview, hazards, isCheck)}\n`);
   // A hazard does not pass by itself, so `--wait` alone ignores it.
   if (options.check && [...hazards.values()].some((list) => list.length > 0)) return exitCode.generic;
+  if (options.check && unarmed(overview).length > 0) return exitCode.generic;
   if (isCheck)
     return obstacles(overview, resource !== undefined).length === 0 ? exitCode.ok : exitCode.generic;
   return overview.vms.some(({ local }) => local.details.phase !== 'none')

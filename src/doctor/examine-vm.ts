@@ -33,7 +33,9 @@ export function examineVm(vm: VmSettings, evidence: DoctorEvidence): readonly Fi
   const says =
     protection?.state === 'stopped'
       ? 'the resource is disabled'
-      : 'the replica is promoted as soon as a failed primary is fenced';
+      : protection?.witness?.armed === true && protection.witness.failover_waits === null
+        ? 'the replica is promoted while a failed primary is being fenced'
+        : 'the replica is promoted as soon as a failed primary is fenced';
   const summary: Problem[] = problems.every(({ note }) => note) ? [{ verdict: 'good', says }] : [];
   return [...summary, ...problems].map((one) => ({ about: `resource ${id}`, ...one }));
 }

@@ -3,6 +3,7 @@ import { examineFencing } from './examine-fencing.js';
 import { examineQuorum } from './examine-quorum.js';
 import { examineRace } from './examine-race.js';
 import { examineVm } from './examine-vm.js';
+import { examineWitness } from './examine-witness.js';
 import type { DoctorEvidence, Finding } from './finding.js';
 
 /** Runs all checks. Pure. */
@@ -14,6 +15,7 @@ export function examine(evidence: DoctorEvidence): readonly Finding[] {
     ...examineRace(evidence),
     ...examineRecords(evidence),
     ...evidence.settings.vms.flatMap((vm) => examineVm(vm, evidence)),
+    ...examineWitness(evidence),
   ];
 }
 

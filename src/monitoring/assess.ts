@@ -7,6 +7,7 @@ import {
   unavailability,
   type Obstacle,
 } from '../pacemaker/obstacles.js';
+import type { WitnessStatus } from '../state/witness-attribute.js';
 import { guestStateOf } from '../supervisor/cluster/status-attribute.js';
 import type { DatedCondition } from '../supervisor/health/condition.js';
 import { deriveProtection, primaryConditions, SLOW_LINK_REASON } from '../supervisor/health/protection.js';
@@ -43,6 +44,8 @@ export interface Verdict {
   readonly since_ms: number | null;
   readonly reason: string | null;
   readonly next_step: string | null;
+  /** Absent without the parameter `witness`. */
+  readonly witness?: WitnessStatus;
 }
 
 function verdict(state: VmState, reason: string, next_step: string, since_ms: number | null = null): Verdict {

@@ -117,13 +117,14 @@ function settingRows(status: InstanceStatus): Row[] {
 }
 
 function supervisorRows(status: InstanceStatus): Row[] {
-  const { durable, promotion_score, host_trouble, sick, monitor, failure } = status;
+  const { durable, promotion_score, host_trouble, sick, monitor, failure, witness } = status;
   const rows: Row[] = [];
   if (durable)
     rows.push([
       'on disk',
       `generation ${durable.generation}, owner ${durable.owner ?? '-'}, ${durable.sync}`,
     ]);
+  if (witness) rows.push(['witness', witness.armed ? 'armed' : `not armed: ${witness.reason ?? ''}`]);
   if (promotion_score !== undefined) rows.push(['score', promotion_score ?? 'none']);
   if (typeof host_trouble === 'string') rows.push(['host', `WARNING: ${host_trouble}`]);
   if (typeof sick === 'string') rows.push(['guest', `UNHEALTHY: ${sick}`]);

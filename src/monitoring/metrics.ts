@@ -105,6 +105,26 @@ export async function formatMetrics({ cluster, vms }: Overview): Promise<string>
     if (typeof reason === 'string') fallback.set({ vm, reason }, 1);
   }
 
+  const witnessed = vms.flatMap(({ resource: vm, protection: { witness } }) =>
+    witness ? [{ vm, ...witness }] : [],
+  );
+  if (witnessed.length > 0) {
+    const isArmed = gauge(
+      'vm_witness_armed',
+      'Whether either node can continue with the grant of a witness',
+      'vm',
+    );
+    const waits = gauge(
+      'vm_failover_waits',
+      'Whether a failover waits for fencing even with a witness',
+      'vm',
+    );
+    for (const { vm, armed, failover_waits } of witnessed) {
+      isArmed.set({ vm }, Number(armed));
+      waits.set({ vm }, Number(failover_waits !== null));
+    }
+  }
+
   for (const [name, help, read] of engineMetrics) {
     const definition = options(name, help, 'vm');
     const metric = name.endsWith('_total') ? new Counter(definition) : new Gauge(definition);

@@ -1,6 +1,7 @@
 // Collects the state of every VM on every node. The other nodes are read from their node attributes.
 import { messageOf } from '../common/error.js';
 import type { Environment } from '../common/paths.js';
+import type { Element } from '../common/xml.js';
 import {
   lastFailureAttribute,
   protectionAttribute,
@@ -8,12 +9,13 @@ import {
   type ClusterStatus,
   type NodeStatus,
 } from '../pacemaker/cluster-status.js';
-import { clusterStatus, queryAttributes } from '../pacemaker/tools.js';
+import { cibConfiguration, clusterStatus, queryAttributes } from '../pacemaker/tools.js';
 import { guestStateOf } from '../supervisor/cluster/status-attribute.js';
 import { parseCondition } from '../supervisor/health/condition.js';
 import { withBootAdvice } from './boot-advice.js';
 import { assess, type InstanceReport, type Verdict, type VmEvidence } from './assess.js';
 import { localResources, readLocalInstance, type LocalInstance } from './local-instance.js';
+import { readWitness } from './witness.js';
 
 export interface NodeSummary {
   readonly node: string;
@@ -58,6 +60,8 @@ export async function readOverview(
 ): Promise<Overview> {
   const cluster = known ? Promise.resolve(known) : clusterStatus().catch(firstLineOf);
   const local = await localResources(env);
+  let cib: Promise<Element | undefined> | undefined;
+  const configuration = () => (cib ??= cibConfiguration().catch(() => undefined));
   const read = async (resource: string): Promise<VmOverview> => {
     // The attribute manager has the current values. The CIB receives them seconds later.
     const [instance, statuses, conditions] = await Promise.all([
@@ -71,9 +75,11 @@ export async function readOverview(
       condition: parseCondition(conditions.get(node)),
     }));
     const evidence = evidenceOf(resource, await cluster, instance.report, published);
+    const protection = await withBootAdvice(evidence, protectionOf(evidence));
+    const witness = await readWitness(resource, protection, instance.details, configuration);
     return {
       resource,
-      protection: await withBootAdvice(evidence, protectionOf(evidence)),
+      protection: { ...protection, ...(witness && { witness }) },
       local: instance,
       is_local: local.includes(resource),
     };

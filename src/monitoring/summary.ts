@@ -1,5 +1,6 @@
 import { printable } from '../common/printable.js';
 import type { Hazard } from '../pacemaker/hazards.js';
+import type { WitnessStatus } from '../state/witness-attribute.js';
 import { formatTimestamp } from '../supervisor/cluster/status-attribute.js';
 import type { Protection, VmOverview } from './overview.js';
 
@@ -10,16 +11,24 @@ export function headline(resource: string, { state, since_ms }: Protection): str
   return `${resource}: ${label}${since_ms === null ? '' : ` since ${formatTimestamp(since_ms)}`}`;
 }
 
+function witnessRows({ armed, host, reason, failover_waits }: WitnessStatus): [string, string | null][] {
+  return [
+    ['witness', armed ? ['armed', host].filter(Boolean).join(', ') : `NOT ARMED: ${reason ?? ''}`],
+    ['failover', failover_waits && `waits for fencing: ${failover_waits}`],
+  ];
+}
+
 /** Formats the protection of one VM, its state on each node, and its hazards. */
 export function summarize(
   { resource, protection }: Pick<VmOverview, 'resource' | 'protection'>,
   hazards: readonly Hazard[] = [],
 ): string {
-  const { reason, next_step, nodes } = protection;
+  const { reason, next_step, nodes, witness } = protection;
   const rows: (readonly [string, string | null])[] = [
     ['reason', reason],
     ['next step', next_step],
     ...nodes.map(({ node, role, status }) => [node, role === null ? status : `${role}, ${status}`] as const),
+    ...(witness ? witnessRows(witness) : []),
     ...nodes.map(
       ({ node, last_failure }) => ['last failure', last_failure && `${node}, ${last_failure}`] as const,
     ),

@@ -10,10 +10,11 @@ import { released } from '../fixtures/released.js';
 
 const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
 const reply = JSON.parse(released('0.1.0', 'status-primary.json')) as { engine: ReportedEngineStatus };
+const witness = { armed: true, host: 'n3', reason: null, failover_waits: null };
 
-function metricsOf(engine: ReportedEngineStatus): Promise<string> {
+function metricsOf(engine: ReportedEngineStatus, more: Partial<Protection> = {}): Promise<string> {
   const local = { ...localInstanceOf({ ...reply, engine }), read_at_ms: 0 };
-  const protection = protectionOf(evidenceOf('vm1', 'down', local.report, []));
+  const protection = { ...protectionOf(evidenceOf('vm1', 'down', local.report, [])), ...more };
   return formatMetrics({ cluster: 'down', vms: [{ resource: 'vm1', protection, local, is_local: true }] });
 }
 
@@ -45,6 +46,13 @@ test('every metric of release 0.2.0 keeps its type and its labels', async () => 
   );
 });
 
+test('only a VM with a witness has its metrics', async () => {
+  expect(await metricsOf(reply.engine)).not.toMatch(/witness|failover/);
+  const text = await metricsOf(reply.engine, { witness });
+  expect(text).toContain('kemari_vm_witness_armed{vm="vm1"} 1\n');
+  expect(text).toContain('kemari_vm_failover_waits{vm="vm1"} 0\n');
+});
+
 test('durations are in seconds', async () => {
   const totals = { pauses: 2, pause_us: 1500, releases: 1, output_delay_us: 2_000_000, crashes: 0 };
   const text = await metricsOf({ ...reply.engine, totals });
@@ -54,7 +62,7 @@ test('durations are in seconds', async () => {
 
 test('the rules and the dashboard use existing metrics, and the manual lists all of them', async () => {
   const names = (text: string) => [...new Set(text.match(/\bkemari_\w+/g))].sort();
-  const exported = names(await metricsOf(reply.engine));
+  const exported = names(await metricsOf(reply.engine, { witness }));
   for (const file of ['alerts.yml', 'dashboard.json'])
     expect(exported).toEqual(expect.arrayContaining(names(read(`packaging/monitoring/${file}`))));
   expect(names(read('docs/monitoring.md'))).toEqual(exported);

@@ -13,7 +13,8 @@ export const monitoringCommands: readonly Command[] = [
     switches: [
       {
         name: 'check',
-        summary: 'Exit with 0 if all enabled VMs are protected and have no hazard, otherwise with 1',
+        summary:
+          'Exit with 0 if all enabled VMs are protected, have no hazard and can use their witness, otherwise with 1',
       },
       { name: 'wait', summary: 'Wait until all enabled VMs are protected, with progress on stderr' },
       {

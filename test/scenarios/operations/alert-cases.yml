@@ -18,6 +18,23 @@ tests:
         eval_time: 3m
         exp_samples: [{ labels: '{alertname="KemariUnprotected",vm="a"}', value: 1 }]
 
+  - name: an unarmed pair alerts, unless it arms soon or its VM is not protected
+    interval: 1m
+    input_series:
+      - { series: 'kemari_vm_witness_armed{vm="a",instance="n1"}', values: '0+0x5' }
+      - { series: 'kemari_vm_protected{vm="a",instance="n1"}', values: '1+0x5' }
+      - { series: 'kemari_vm_witness_armed{vm="arming",instance="n1"}', values: '1 1 0 1 1 1' }
+      - { series: 'kemari_vm_protected{vm="arming",instance="n1"}', values: '1+0x5' }
+      - { series: 'kemari_vm_witness_armed{vm="solo",instance="n1"}', values: '0+0x5' }
+      - { series: 'kemari_vm_protected{vm="solo",instance="n1"}', values: '0+0x5' }
+      - { series: 'kemari_vm_protected{vm="plain",instance="n1"}', values: '1+0x5' }
+    promql_expr_test:
+      - expr: count by (alertname, vm) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - { labels: '{alertname="KemariNotArmed",vm="a"}', value: 1 }
+          - { labels: '{alertname="KemariUnprotected",vm="solo"}', value: 1 }
+
   - name: frozen and crashed guests alert
     interval: 1m
     input_series:
