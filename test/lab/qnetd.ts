@@ -31,6 +31,10 @@ export class Qnetd {
     await this.#hub.run(['bash', '-ec', stop, this.#pidFile]);
   }
 
+  async signal(name: 'STOP' | 'CONT'): Promise<void> {
+    await this.#hub.run(['bash', '-ec', `kill -${name} "$(cat "$0")"`, this.#pidFile]);
+  }
+
   get #pidFile(): string {
     return join(this.#run, 'qnetd.pid');
   }

@@ -24,6 +24,7 @@ export class Witness {
   readonly #start: readonly string[];
   readonly #pidFile: string;
   readonly #log: string;
+  readonly #key: string;
 
   constructor(lab: Lab, host: string) {
     this.host = host;
@@ -32,11 +33,13 @@ export class Witness {
       this.#pidFile = join(lab.run, 'witness.pid');
       this.#log = join(lab.run, 'witness.log');
       this.#start = [join(PROJECT, START), this.#pidFile, this.#log, quorumRoot(lab)];
+      this.#key = join(quorumRoot(lab), WITNESS_KEY);
     } else {
       this.#place = lab.node(host);
       this.#pidFile = PID_FILE;
       this.#log = lab.onDisk(host, LOG);
       this.#start = [join('/run/project', START), PID_FILE, LOG];
+      this.#key = WITNESS_KEY;
     }
   }
 
@@ -68,6 +71,17 @@ export class Witness {
   /** Sends SIGCONT. */
   unhang(): Promise<void> {
     return this.#script('kill -CONT "$pid"');
+  }
+
+  /** Restarts the witness with a key that the nodes do not have, or with its own key again. */
+  async restartWithKey(key: 'other' | 'own'): Promise<void> {
+    await this.stop();
+    await this.#place.run(
+      key === 'other'
+        ? ['sed', '-E', '--in-place=.own', `s/[0-9a-f]{64}/${'5a'.repeat(32)}/`, this.#key]
+        : ['mv', `${this.#key}.own`, this.#key],
+    );
+    await this.start();
   }
 
   /** Returns the output of all starts. Also works while the node is off. */
