@@ -1,6 +1,7 @@
 // Verifies that the scenario checks detect violations.
 import { expect, test } from 'vitest';
 import { Answers, assertConnectionIntact } from '../lab/traffic/answers.js';
+import { assertOneCopy, classifyOutput } from '../scenarios/output-monitor.js';
 import type { ProtectedGuest } from '../scenarios/protected-guest.js';
 import { SplitBrainDetector } from '../scenarios/split-brain-detector.js';
 
@@ -53,4 +54,36 @@ test('the split-brain detector allows one sender change per promotion', async ()
   // Both the old and the new primary send packets.
   nodes.push('n1', 'n2');
   await expect(detector.check()).rejects.toThrow('promoted 1 times');
+});
+
+/** Each word is a frame: its node's number and a letter for its contents. The frames are 100 ms apart. */
+function checkFrames(words: string, promotions: number, primary: string): number {
+  const frames = words
+    .split(' ')
+    .map(([number, digest = ''], index) => ({ node: `n${number}`, digest, time_ms: index * 100 }));
+  const output = classifyOutput('n1', frames);
+  assertOneCopy(output, promotions, primary);
+  return output.late_frames;
+}
+
+test.each([
+  ['no promotion', '1a 1b', 0, 'n1', 0],
+  ['a promotion', '1a 1b 2b 2c', 1, 'n2', 0],
+  ['a late release of replayed frames', '1a 2b 2c 2d 1b 1c 2e', 1, 'n2', 2],
+  ['a late release that overtakes the replay', '1a 2b 1b 1c 2c', 1, 'n2', 2],
+  ['a return to the first node', '1a 2b 1b 2c 1d', 2, 'n1', 1],
+])('the output monitor accepts %s', (_, frames, promotions, primary, late_frames) => {
+  expect(checkFrames(frames, promotions, primary)).toBe(late_frames);
+});
+
+test.each([
+  ['the secondary sends without a promotion', '1a 2a 1b', 0, 'n1'],
+  ['the old primary sends one new frame', '1a 2b 1x 2c', 1, 'n2'],
+  ['a new frame follows the late release', '1a 2b 2c 1b 1x 2d', 1, 'n2'],
+  ['the old primary repeats a replayed frame', '1a 2b 1b 1b 2c', 1, 'n2'],
+  ['the late frames have another order', '1a 2b 2c 1c 1b 2d', 1, 'n2'],
+  ['both copies give the same answer after the replay', `1a ${'2b '.repeat(11)}2c 1c 2d`, 1, 'n2'],
+  ['only the old primary sends', '1a 1b', 1, 'n2'],
+])('the output monitor fails if %s', (_, frames, promotions, primary) => {
+  expect(() => checkFrames(frames, promotions, primary)).toThrow('split brain');
 });

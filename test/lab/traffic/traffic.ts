@@ -1,12 +1,10 @@
 // Sends continuous requests to the guest on one TCP connection.
-import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { execa } from 'execa';
 import { GUEST_ADDRESS } from '../networks.js';
 import type { Lab } from '../lab.js';
-import { PROJECT } from '../project.js';
 import { waitFor } from '../wait-for.js';
 import { Answers, type Verdict } from './answers.js';
+import { compiled } from './compile.js';
 
 export const COUNTER_PORT = 7000;
 const ANSWER_TIMEOUT_MS = 60_000;
@@ -17,16 +15,6 @@ export interface TrafficOptions {
   /** The delay between a reply and the next request. Defaults to 0. */
   readonly interval_us?: number;
   readonly address?: string;
-}
-
-const compiled = new Map<string, Promise<unknown>>();
-
-/** Compiles traffic.c once for each cluster. */
-function compile(program: string): Promise<unknown> {
-  const source = join(PROJECT, 'test/lab/traffic/traffic.c');
-  const done = compiled.get(program) ?? execa('gcc', ['-std=gnu11', '-O2', '-o', program, source]);
-  compiled.set(program, done);
-  return done;
 }
 
 export class Traffic {
@@ -51,8 +39,7 @@ export class Traffic {
 
   /** Connects and waits for the first reply. */
   static async start(lab: Lab, options: TrafficOptions = {}): Promise<Traffic> {
-    const program = join(lab.run, 'traffic');
-    await compile(program);
+    const program = await compiled(lab, 'traffic');
     const address = options.address ?? GUEST_ADDRESS;
     await Traffic.guestIsUp(lab, address);
     const { child } = await lab.client.start([
