@@ -25,9 +25,11 @@ import { parseNodeState } from '../../src/state/attribute.js';
 import { DurableStore, initialState } from '../../src/state/durable-state.js';
 import { readLaunch, type Launch } from '../../src/state/launch.js';
 import { readProcessRecord } from '../../src/state/process-record.js';
+import { parseWitnessReport } from '../../src/state/witness-attribute.js';
 import { supervisorRequest } from '../../src/supervisor/client/protocol.js';
 import { mutate, random } from '../fixtures/mutate.js';
 import { sampleRequests, serveMutant } from '../libvirt/fuzz-target.js';
+import { answerMutant, authenticateMutant, sampleDatagrams, sampleMessages } from '../witness/fuzz-target.js';
 
 const seed = Number(process.env['KEMARI_TEST_SEED'] ?? Date.now() % 1_000_000);
 const mutants = 400;
@@ -102,6 +104,20 @@ parser('control messages', async () => {
 
 parser('the requests of a libvirt client', async () => {
   await fuzz(sampleRequests(), serveMutant);
+});
+
+parser('the authentication of a witness datagram', async () => {
+  await fuzz(sampleDatagrams, authenticateMutant);
+});
+
+parser('the messages of the witness protocol', async () => {
+  await fuzz(sampleMessages, answerMutant);
+});
+
+parser('the witness attribute', async () => {
+  const arming = { ticket: '0'.repeat(32), generation: 3, stage: 'armed', host: 'n3', peer: 'n2' };
+  const report = { armed: true, host: 'n3', reason: null, failover_waits: null, arming };
+  await fuzz([JSON.stringify(report)], parseWitnessReport);
 });
 
 parser('domain XML', async () => {
