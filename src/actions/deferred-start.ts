@@ -29,8 +29,10 @@ export async function deferStart(paths: ResourcePaths, env: Environment, cib: El
 }
 
 /** Waits a limited time for the promotion. A starting instance changes node attributes, which would abort the transition. */
-export async function awaitPromotion({ resource }: ResourcePaths): Promise<void> {
+export async function awaitPromotion({ resource }: ResourcePaths, env: Environment): Promise<void> {
   const deadline = monotonic() + limits.deferred_start_ms;
+  // With a witness, an aborted transition would make the promotions of other VMs wait for the fencing.
+  if (env['OCF_RESKEY_witness']) await sleep(limits.cib_hold_promotion_ms);
   while (monotonic() < deadline) {
     await sleep(limits.deferred_start_poll_ms);
     const states = await queryAttributes(nodeStateAttribute(resource));

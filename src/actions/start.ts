@@ -57,7 +57,7 @@ export async function start(env: Environment): Promise<number> {
 export async function finishStart(env: Environment): Promise<number> {
   const { paths } = contextOf(env);
   try {
-    await awaitPromotion(paths);
+    await awaitPromotion(paths, env);
     const code = await bounded('the deferred start', startInstance(env, 'background'), actionBudget(env));
     if (code === exitCode.ok) await rm(paths.deferred_start, { force: true });
     return code;

@@ -145,6 +145,15 @@ export const limits = {
   /** Poll interval while guest output is suspended, and the duration of this fast polling. */
   fencing_poll_ms: 250,
   fencing_fast_poll_for_ms: 30_000,
+  /** How long after a change the nodes of a pair look for the next arming step at once, and the interval after that. */
+  arming_fast_for_ms: 5_000,
+  arming_poll_ms: 3_000,
+  /** How long CIB writes wait when a witness has lost a node. It covers Corosync's default timers and a quorum device. */
+  cib_hold_detection_ms: 15_000,
+  /** How long they wait after a promotion that preceded the fencing. Pacemaker starts the other promotions meanwhile. */
+  cib_hold_promotion_ms: 5_000,
+  /** Interval of the guest's announcements until the old primary is fenced. */
+  announce_ms: 2_000,
   /** Interval for checking that the replica's QEMU responds. */
   replica_check_ms: 15_000,
   /** One smartctl call. A failing disk may never answer. */

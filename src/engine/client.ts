@@ -167,6 +167,11 @@ export class EngineClient {
     await this.#ask({ command: 'reboot-guest', agent }, emptyReply, limits.engine_command_ms);
   }
 
+  /** Makes the switches learn this node's port for the guest. */
+  async announce(): Promise<void> {
+    await this.#ask({ command: 'announce' }, emptyReply, limits.engine_command_ms);
+  }
+
   async resetGuest(): Promise<void> {
     await this.#ask({ command: 'reset-guest' }, emptyReply, limits.engine_command_ms);
   }

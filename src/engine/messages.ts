@@ -245,6 +245,7 @@ export const engineRequest = v.variant('command', [
   v.strictObject(command('agent-shutdown')),
   v.strictObject({ ...command('reboot-guest'), agent: v.boolean() }),
   v.strictObject(command('reset-guest')),
+  v.strictObject(command('announce')),
   v.strictObject({ ...command('resize-disk'), name: v.string(), bytes: count }),
   v.strictObject({
     ...command('change-medium'),

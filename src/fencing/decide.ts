@@ -5,13 +5,14 @@ import { limits } from '../common/limits.js';
 import { mayHaveCopy } from './peer-state.js';
 import type { Evidence, EngineEvidence } from './evidence.js';
 import { manualConfirmation, whyFencingIsUnreliable, downReason } from './proof.js';
+import { grantHolder } from './witness-rules.js';
 import { sameToken, type OutdateToken, type OutdateTokens } from './outdate-token.js';
 
 /**
  * The evidence that permits the guest to run unprotected (I2). These values appear in the log: `farewell` is an
- * outdate notice over the sync link, and `said` is an acknowledged outdate request.
+ * outdate notice over the sync link, `said` is an acknowledged outdate request, and `witness` is a grant.
  */
-export type SoloProof = 'farewell' | 'said' | 'fenced' | 'stopped';
+export type SoloProof = 'farewell' | 'said' | 'fenced' | 'stopped' | 'witness';
 
 /**
  * The next step. Each step is one action, after which the caller collects new evidence. `decide` can therefore
@@ -31,6 +32,8 @@ export type Decision =
    * node dies.
    */
   | ({ readonly kind: 'acknowledge-outdate'; readonly last_copy: boolean } & PeerRequest)
+  /** The primary has continued with the witness's grant. */
+  | { readonly kind: 'discard-replica'; readonly through: number; readonly successor: string }
   | { readonly kind: 'enter-solo'; readonly generation: number; readonly proof: SoloProof }
   | { readonly kind: 'give-up'; readonly reason: string };
 
@@ -91,11 +94,11 @@ function decideFrozen(evidence: Evidence, engine: EngineEvidence): Decision {
       reason: `${constraint.owner} took over the guest in generation ${constraint.generation}: clean up the resource to resync this node`,
     };
   }
-  const successor = successorOf(evidence, engine);
+  const successor = successorOf(evidence, engine) ?? grantHolder(evidence, engine);
   if (successor !== undefined)
     return {
       kind: 'give-up',
-      reason: `${successor} runs the guest in a later generation: clean up the resource to resync this node`,
+      reason: `${successor} has run the guest in a later generation: clean up the resource to resync this node`,
     };
   const request: OutdateToken = { through: engine.generation, engine_id: engine.engine_id };
   const proof = proofOf(evidence, cluster, request);
@@ -118,7 +121,8 @@ function decideFrozen(evidence: Evidence, engine: EngineEvidence): Decision {
       : { kind: 'place-constraint', constraint: wanted, target };
   }
   if (!sameToken(evidence.requests.get(me), request)) return { kind: 'request-outdate', request };
-  if (proof) return { kind: 'enter-solo', generation, proof };
+  const { refusal } = evidence.witness ?? {};
+  if (proof) return refusal === undefined ? { kind: 'enter-solo', generation, proof } : wait(refusal);
   const unfenced = whyFencingIsUnreliable(cluster, evidence.allow_unfenced);
   const then = unfenced === undefined ? `: ${manualConfirmation(holders(evidence))}` : `, and ${unfenced}`;
   return wait(`${holders(evidence).join(' and ')} is neither outdated nor confirmed down${then}`);
@@ -192,6 +196,9 @@ function decideSecondary(evidence: Evidence, engine: EngineEvidence | undefined)
       return wait(`${requester} sent an outdate request, but may be about to be fenced`);
     return { kind: 'acknowledge-outdate', last_copy, ...request };
   }
+  const successor = engine?.state === 'in-sync' && !engine.connected && grantHolder(evidence, engine);
+  if (successor && durable.writable)
+    return { kind: 'discard-replica', through: engine.generation, successor };
   const superseded = decideSupersededConstraint(evidence);
   if (superseded) return superseded;
   // Only this constraint keeps the other nodes from booting a partly restored shared disk.

@@ -31,6 +31,17 @@ export interface PeerEvidence {
   readonly state_lost?: boolean;
 }
 
+export interface WitnessEvidence {
+  /** The other node of the pair. */
+  readonly peer: string;
+  /** The grant alone is enough. */
+  readonly is_armed: boolean;
+  /** Why this node cannot get the grant at present. */
+  readonly refusal?: string | undefined;
+  /** The guest has a writable shared disk. */
+  readonly has_shared_disks: boolean;
+}
+
 /** A snapshot of all inputs to a fencing decision. */
 export interface Evidence {
   readonly me: string;
@@ -63,6 +74,8 @@ export interface Evidence {
   readonly others: ReadonlyMap<string, PeerEvidence>;
   /** The generation in the outdate notice that the secondary sent over the sync link. */
   readonly outdate_notice: number | undefined;
+  /** Present while this node needs a witness's grant to start a generation. See `arming.ts`. */
+  readonly witness?: WitnessEvidence | undefined;
   /** The resource may run in a cluster without fencing. */
   readonly allow_unfenced: boolean;
   /** A promotion is in progress, so this node's constraint is in use. */

@@ -12,6 +12,7 @@ export const PROOFS: Readonly<Record<SoloProof, string>> = {
   said: 'the peer acknowledged the outdate request',
   fenced: 'the peer is fenced',
   stopped: 'the peer has stopped the resource',
+  witness: 'the witness has lost the peer and granted the guest to this node',
 };
 
 /** Formats the evidence for the operator, one fact per line. Pure. */
@@ -24,6 +25,10 @@ export function explainEvidence(evidence: Evidence, fencings: ReadonlyMap<string
     `state.json on ${me}: generation ${durable.generation}, owner ${durable.owner ?? 'none'}${durable.outdated_through > 0 ? `, outdated through generation ${durable.outdated_through}` : ''}${durable.writable ? '' : ', not writable'}`,
     `quorum on ${me}: ${quorate ? 'yes' : 'no'}`,
   ];
+  if (evidence.witness)
+    lines.push(
+      `witness: ${me} needs its grant, or the consent of ${evidence.witness.peer}, to start a generation`,
+    );
   if (!cluster) return [...lines, `cluster: no answer (${whyNoCib(evidence)})`];
   const { constraint } = cluster;
   lines.push(
@@ -110,6 +115,8 @@ export function explainDecision(decision: Decision): string {
       return 'withdraw the obsolete outdate request';
     case 'acknowledge-outdate':
       return `mark the local replica outdated through generation ${decision.token.through}, then acknowledge the request`;
+    case 'discard-replica':
+      return `discard the local replica, because ${decision.successor} has started a later generation`;
     case 'enter-solo':
       return `run unprotected in generation ${decision.generation} (${PROOFS[decision.proof]})`;
     case 'give-up':

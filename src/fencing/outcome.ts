@@ -32,6 +32,7 @@ export const outcomeMeanings: Readonly<Record<Outcome, string>> = {
 const BY_PROOF: Readonly<Record<SoloProof, Outcome>> = {
   farewell: 'outdated',
   said: 'outdated',
+  witness: 'outdated',
   fenced: 'gone',
   stopped: 'gone',
 };

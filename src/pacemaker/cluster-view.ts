@@ -33,6 +33,8 @@ export interface NodeView {
   /** A node in maintenance mode leaves its resources running when Pacemaker stops. */
   readonly maintenance: boolean;
   readonly role: RecordedRole;
+  /** The node has left the membership unexpectedly, so Pacemaker fences it. */
+  readonly awaits_fencing?: true;
 }
 
 /** The state of one resource in the DC's copy of the CIB. */
@@ -126,6 +128,8 @@ function viewNode(cib: Element, state: Element, name: string, resource: string):
       (one) => one.attributes.get('name') === 'maintenance' && isYes(one.attributes.get('value')),
     ),
     role: recordedRole(operations.map(readOperation)),
+    ...(isIn(state, 'in_ccm') === false &&
+      state.attributes.get('expected') === 'member' && { awaits_fencing: true }),
   };
 }
 
@@ -134,18 +138,18 @@ function isInstance(id: string, resource: string): boolean {
   return id === resource || (id.startsWith(`${resource}:`) && /^\d+$/.test(id.slice(resource.length + 1)));
 }
 
-/**
- * Since Pacemaker 2.1.7 (feature set 3.18), in_ccm and crmd are timestamps, with 0 for false. A node keeps its
- * operation history (lrm) when it leaves. Only fencing or a manual confirmation erases it.
- */
-function membershipOf({ attributes, children }: Element): Membership {
-  const isIn = (name: string): boolean | undefined => {
-    const value = attributes.get(name);
-    if (value === undefined) return undefined;
-    if (/^\d+$/.test(value)) return Number(value) > 0;
-    return value === 'true' || value === 'online';
-  };
-  const [member, process] = [isIn('in_ccm'), isIn('crmd')];
+/** Since Pacemaker 2.1.7 (feature set 3.18), in_ccm and crmd are timestamps, with 0 for false. */
+function isIn({ attributes }: Element, name: 'in_ccm' | 'crmd'): boolean | undefined {
+  const value = attributes.get(name);
+  if (value === undefined) return undefined;
+  if (/^\d+$/.test(value)) return Number(value) > 0;
+  return value === 'true' || value === 'online';
+}
+
+/** A node keeps its operation history (lrm) when it leaves. Only fencing or a manual confirmation erases it. */
+function membershipOf(state: Element): Membership {
+  const { attributes, children } = state;
+  const [member, process] = [isIn(state, 'in_ccm'), isIn(state, 'crmd')];
   const [join, expected] = [attributes.get('join'), attributes.get('expected')];
   if (member === true && process === true && join === 'member') return 'online';
   const hasRecord = children.some(({ name }) => name === 'lrm');

@@ -138,7 +138,11 @@ export class StateStore {
    * @throws AgentError unavailable: the final check failed
    */
   async beginGeneration(
-    begun: { readonly generation: number; readonly sync: 'solo' | 'protected' },
+    begun: {
+      readonly generation: number;
+      readonly sync: 'solo' | 'protected';
+      readonly outdated_through?: number;
+    },
     commandEngine: () => Promise<void>,
     obstacle: () => Promise<string | undefined> = () => Promise.resolve(undefined),
   ): Promise<void> {

@@ -22,8 +22,9 @@ export const armingState = v.object({
   stage: v.picklist(['offered', 'bound', 'armed', 'retired', 'released']),
   /** The name of the voter whose witness has issued the ticket. */
   host: v.string(),
-  /** The other node of the pair. */
+  /** The other node of the pair, and its engine when this node took the ticket. */
   peer: v.string(),
+  peer_engine_id: v.nullable(v.string()),
 });
 export type ArmingState = v.InferOutput<typeof armingState>;
 

@@ -1,4 +1,5 @@
 import { AgentError, messageOf, toAgentError } from '../common/error.js';
+import { monotonic } from '../common/clock.js';
 import { limits } from '../common/limits.js';
 import type { EngineStatus } from '../engine/messages.js';
 import { readSpec } from '../state/launch.js';
@@ -45,6 +46,7 @@ export class ResourceState {
   #isDemoting = false;
   #isStopRequested = false;
   #hasPromotionFailed = false;
+  #cibHeldUntil = 0;
 
   /** @param onRefresh notified of the engine status after each refresh has updated the attributes */
   constructor(parts: SupervisorParts, onRefresh: (engine: EngineStatus) => void) {
@@ -99,6 +101,18 @@ export class ResourceState {
   /** The engine is running and no stop is pending, so new work may start. */
   get isActive(): boolean {
     return this.#phase === 'running' && !this.#isStopRequested;
+  }
+
+  /**
+   * A CIB write aborts Pacemaker's transition, and the next one starts only after a pending fence action. The promotions of
+   * other VMs would wait for that.
+   */
+  get isCibHeld(): boolean {
+    return monotonic() < this.#cibHeldUntil && this.isActive && !this.#isDemoting;
+  }
+
+  holdCibWrites(duration_ms: number): void {
+    this.#cibHeldUntil = Math.max(this.#cibHeldUntil, monotonic() + duration_ms);
   }
 
   requestStop(): void {
@@ -219,6 +233,8 @@ export class ResourceState {
     if (this.#phase !== 'running' || !session) return;
     const engine = await this.local.observe(session);
     this.#replica.check(session, engine);
+    // A node that receives a new replica has written to the CIB anyway.
+    if (!['in-sync', 'protected', 'frozen', 'solo'].includes(engine.state)) this.#cibHeldUntil = 0;
     try {
       const { stateStore } = this.#parts;
       await this.persist(session, engine);
@@ -260,7 +276,7 @@ export class ResourceState {
     // An early resume is not in the operation history. Publish the primary role until the guest is confirmed dead,
     // so that its replica is not promoted earlier.
     const mayRun = this.#phase === 'lost' && this.earlyResume.isPending && !this.#cleanup.areGone;
-    this.publisher.publish(this.#phase, this.local.seen, mayRun);
+    this.publisher.publish(this.#phase, this.local.seen, mayRun, this.isCibHeld);
   }
 
   /** Publishes the score before an operation returns, because Pacemaker schedules by it. The wait is limited. */

@@ -20,6 +20,7 @@ import { inconsistencyAttribute, nodeStateAttribute, scoreAttribute } from '../s
 import { DurableStore } from '../state/durable-state.js';
 import { readLaunch, readSpec } from '../state/launch.js';
 import { StateStore } from '../state/store.js';
+import { witnessAttribute } from '../state/witness-attribute.js';
 import { readProcessRecord } from '../state/process-record.js';
 import { hostSystemd, joinScope, setCpuWeight } from './process/scope.js';
 import { FileSystemFreeze } from './freeze/file-system-freeze.js';
@@ -91,6 +92,7 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
     shown,
     protection,
     lastFailure,
+    witness: reconciler(witnessAttribute(launch.resource), setPrivateAttribute, deletePrivateAttribute),
     log,
   });
   process.on('warning', (warning) => {

@@ -92,6 +92,8 @@ async function perform(
     case 'force-boot':
       await supervisor.forceBoot();
       return {};
+    case 'disarm':
+      return { was_bound: await supervisor.disarm(request.force) };
     case 'fencing':
       return { ...(await supervisor.fencing()) };
     case 'freeze':

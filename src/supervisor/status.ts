@@ -14,6 +14,7 @@ export interface StatusInputs {
   readonly failure: AgentError | undefined;
   readonly condition: DatedCondition | undefined;
   readonly restart_due: boolean;
+  readonly witness: StatusReply['witness'];
 }
 
 /** Builds the status reply for `kemari status` and monitor. `read-status.ts` parses it. */
@@ -21,7 +22,7 @@ export function describe(
   { launch, stateStore, score }: PublisherParts,
   publisher: Publisher,
   health: GuestHealth,
-  { phase, engine, verdict, failure = stateStore.failure, condition, restart_due }: StatusInputs,
+  { phase, engine, verdict, failure = stateStore.failure, condition, restart_due, witness }: StatusInputs,
 ): StatusReply {
   // A health check needs the output delay as of this reply.
   if (engine) health.see(engine);
@@ -46,5 +47,6 @@ export function describe(
     peer_disks: publisher.peerStatesForStatus,
     engine: engine ?? null,
     restart_due,
+    ...(witness && { witness }),
   };
 }

@@ -20,16 +20,19 @@ import { SettingsReconciler } from './settings/settings-reconciler.js';
 import { Promoter, type Promoted } from './operations/promote.js';
 import { ResourceState, type SupervisorParts } from './resource-state.js';
 import { Stopper } from './operations/stop.js';
+import type { ArmerParts } from './witness/armer.js';
+import { WitnessCoordinator } from './witness/witness-coordinator.js';
 
 /**
  * Dispatches the requests, engine events and timer ticks of one resource on one node. Calls go one way:
  *
- *   Supervisor ──► Promoter, Demoter, Stopper ──► FencingCoordinator ──► ResourceState
+ *   Supervisor ──► Promoter, Demoter, Stopper ──► FencingCoordinator ──► WitnessCoordinator ──► ResourceState
  */
 export class Supervisor {
   readonly #parts: SupervisorParts;
   readonly #state: ResourceState;
   readonly #coordinator: FencingCoordinator;
+  readonly #witness: WitnessCoordinator;
   readonly #reporter: ConditionReporter;
   readonly #guard: SchedulerGuard;
   readonly #promoter: Promoter;
@@ -48,20 +51,30 @@ export class Supervisor {
     },
   };
 
-  constructor(parts: SupervisorParts & ReporterParts) {
+  constructor(parts: ArmerParts & ReporterParts) {
     this.#parts = parts;
     this.#state = new ResourceState(parts, (engine) => {
       if (this.#coordinator.isNeeded(engine)) void this.#coordinator.watch();
       this.#reporter.see(engine);
+      this.#witness.armer.poke();
     });
+    this.#witness = new WitnessCoordinator(parts, this.#state, () => this.#coordinator.continueEarly());
     this.#reporter = new ConditionReporter(parts, this.#state);
     this.#guard = new SchedulerGuard(parts.launch, parts.log, (needsTopScore) => {
       this.#state.publisher.noteConstraints(needsTopScore);
     });
-    this.#coordinator = new FencingCoordinator(parts.launch, parts.stateStore, parts.log, this.#state);
-    this.#promoter = new Promoter(parts, this.#state, this.#coordinator);
+    this.#coordinator = new FencingCoordinator(
+      parts.launch,
+      parts.stateStore,
+      parts.log,
+      this.#state,
+      this.#witness,
+    );
+    this.#promoter = new Promoter(parts, this.#state, this.#coordinator, this.#witness);
     this.#demoter = new Demoter(parts, this.#state, this.#coordinator);
-    this.#settings = new SettingsReconciler(parts, this.#state);
+    this.#settings = new SettingsReconciler(parts, this.#state, (values) =>
+      this.#witness.armer.configure(values),
+    );
     this.#stopper = new Stopper(parts, this.#state, this.#coordinator);
   }
 
@@ -74,6 +87,7 @@ export class Supervisor {
   /** Runs about once a second. The refresh is skipped while the queue is busy. */
   tick(): void {
     this.#reporter.tick();
+    this.#witness.armer.poke();
     if (this.#state.phase === 'lost') void this.#coordinator.watch();
     if (this.#state.phase !== 'running') return;
     if (!this.#promoter.isInProgress) this.#settings.tick();
@@ -83,7 +97,7 @@ export class Supervisor {
       this.#persistSoon();
       void this.#coordinator.watch();
     }
-    if (this.#state.isActive && this.#state.queue.idle)
+    if (this.#state.isActive && this.#state.queue.idle && !this.#state.isCibHeld)
       this.#guard.tick(isSoleCopy(this.#state.local.seen?.state));
     if (this.#state.queue.idle) this.#state.refreshSoon();
     // A hung state write blocks the queue, so remove the score from here. Keep it for a promotion that may still succeed.
@@ -108,6 +122,7 @@ export class Supervisor {
       failure: this.#state.failure,
       condition: this.#reporter.condition,
       restart_due: this.#settings.isRestartDue,
+      witness: this.#witness.armer.status,
     });
   }
 
@@ -130,6 +145,7 @@ export class Supervisor {
   /** Runs before a probe is answered. Restores attributes that a Pacemaker restart may have dropped. */
   async republish(): Promise<void> {
     this.#reporter.noteProbe();
+    this.#witness.armer.noteProbe();
     const isRunning = this.#verdict(this.#state.local.seen, undefined).code !== exitCode.not_running;
     await Promise.all([this.#state.publisher.republish(), isRunning && this.#guard.prepareProbe()]);
   }
@@ -162,6 +178,11 @@ export class Supervisor {
     });
   }
 
+  /** See {@link Armer.disarm}. */
+  disarm(force: boolean): Promise<boolean> {
+    return this.#witness.armer.disarm(force);
+  }
+
   /** @param shutdownMs the graceful shutdown timeout for an unhealthy guest, which is not switched over */
   demote(timeoutMs: number, shutdownMs: number, mode: ShutdownMode): Promise<void> {
     const now = monotonic();
@@ -190,6 +211,7 @@ export class Supervisor {
   async stop(shutdownMs: number, mode: ShutdownMode): Promise<void> {
     // The reporter comes first, because the stop replaces the phase that tells of a failure.
     await Promise.all([this.#reporter.withdraw(), this.#stopper.stop(shutdownMs, mode)]);
+    await this.#witness.armer.withdraw();
   }
 
   #onEvent(event: Parameters<SessionOwner['onEvent']>[0]): void {
@@ -245,6 +267,7 @@ export class Supervisor {
       promotion_pending: this.#state.earlyResume.isPending,
       is_demoted: this.#state.local.isDemoted,
       sync: this.#parts.stateStore.durable?.sync,
+      is_cib_held: this.#state.isCibHeld,
       report_due: this.#state.isReportDue,
       unheeded: this.#reloadError ?? this.#settings.rejection,
       failure: this.#state.failure?.message ?? statusError,

@@ -12,8 +12,8 @@ export const witnessLimits = {
   silence_ms: 800,
   /** Wait for a reply. */
   reply_ms: 600,
-  /** Consecutive unanswered heartbeats after which a node disarms. */
-  missed_beats: 4,
+  /** Consecutive requests without a reply after which a node disarms. */
+  unanswered_requests: 2,
   /** A node disarms if the witness has not heard its peer for this long, although the sync link works. */
   unheard_ms: 2_000,
   /** A witness whose clock falls behind by more than this may have been reverted to a snapshot. */

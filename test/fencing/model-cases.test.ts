@@ -17,6 +17,8 @@ const CHANGES = {
   'request-outdate': true,
   'withdraw-request': true,
   'acknowledge-outdate': true,
+  // These cases have no witness.
+  'discard-replica': false,
   'enter-solo': true,
   'give-up': true,
 } satisfies Record<Decision['kind'], boolean>;
@@ -28,7 +30,7 @@ const promotions = readCases('promotions.txt');
 function stepOf(one: Case): string | undefined {
   const decision = decide(stepEvidence(one));
   if (decision.kind === 'enter-solo') return `${decision.kind}:${decision.proof}`;
-  return CHANGES[decision.kind] ? decision.kind : undefined;
+  return CHANGES[decision.kind] || decision.kind === 'discard-replica' ? decision.kind : undefined;
 }
 
 /** A promotion that needs only its constraint counts as allowed. */

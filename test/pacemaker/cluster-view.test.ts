@@ -56,7 +56,7 @@ test('a fencing record does not count if the node has run since', () => {
 
 test('the fencing history distinguishes a fenced node from a lost status section', () => {
   const seen = view(text('fenced'));
-  const n2 = { membership: 'unconfirmed', maintenance: false, role: 'unknown' };
+  const n2 = { membership: 'unconfirmed', maintenance: false, role: 'unknown' } as const;
   expect(seen.nodes.get('n2')).toEqual(n2);
   expect(
     confirmFenced(

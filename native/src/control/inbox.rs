@@ -92,6 +92,8 @@ pub enum EngineCommand {
     },
     /// Reset the guest at once.
     ResetGuest,
+    /// Announce the guest on its networks.
+    Announce,
     /// Grow a disk or change a medium.
     ChangeDrive {
         /// The target name of the drive.

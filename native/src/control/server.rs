@@ -277,6 +277,7 @@ impl<W: AsFd> EventLoop<W> {
             Command::AgentShutdown {} => EngineCommand::AgentShutdown,
             Command::RebootGuest { agent } => EngineCommand::RebootGuest { agent },
             Command::ResetGuest {} => EngineCommand::ResetGuest,
+            Command::Announce {} => EngineCommand::Announce,
             Command::ResizeDisk { name, bytes } => EngineCommand::ChangeDrive {
                 name,
                 action: DriveAction::Resize { bytes },

@@ -25,6 +25,24 @@ export const recoveryCommands: readonly Command[] = [
       ),
   },
   {
+    name: 'disarm',
+    summary: 'Let this node continue without the witness and the peer',
+    description:
+      'Use this command if the witness and the other node of an armed pair have failed together, and neither will return. The guest then continues here once the other node is fenced. If that node had continued alone before it failed, everything that the guest did there is lost.',
+    kind: 'operator',
+    arguments: [{ name: 'resource', required: true, summary: 'Resource that waits on this node' }],
+    switches: [
+      { name: 'force', summary: 'Disarm even if the witness has granted the guest to the other node' },
+    ],
+    examples: [['kemari disarm vm1', 'Run on the surviving node']],
+    codes: [
+      [0, 'This node does not need the witness.'],
+      [1, 'The command was refused or failed.'],
+    ],
+    run: async (env, given) =>
+      (await import('../disarm.js')).disarm(given.arguments[0] ?? '', given.switches.has('force'), env),
+  },
+  {
     name: 'force-boot',
     summary: "Boot the guest from this node's disks",
     description:

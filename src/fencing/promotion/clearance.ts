@@ -18,9 +18,11 @@ import {
 import { mayRunOn } from '../peer-state.js';
 import type { Evidence } from '../evidence.js';
 import { manualConfirmation, whyFencingIsUnreliable } from '../proof.js';
+import { grantHolder, replaceableFencing } from '../witness-rules.js';
 
 export type HotClearance =
-  | { readonly kind: 'allow'; readonly generation: number }
+  /** `unfenced`: the primary is not fenced yet. The promotion needs the witness's grant instead. */
+  | { readonly kind: 'allow'; readonly generation: number; readonly unfenced?: string }
   /** A stale constraint would ban the promoted guest. The caller replaces it and decides again. */
   | ({ readonly kind: 'replace-constraint' } & Replacement)
   /** A temporary obstacle. A failed promote makes Pacemaker stop what may be the last live copy. */
@@ -45,11 +47,12 @@ function runningElsewhere(
   evidence: Evidence,
   cluster: ClusterView,
   resource: string,
+  except?: string,
 ): Obstacle | undefined {
   const unfenced = whyFencingIsUnreliable(cluster, evidence.allow_unfenced);
   const saying = evidence.peers.filter((peer) => evidence.others.get(peer)?.runs);
   const suspects = [...nodes, ...(unfenced === undefined ? saying : evidence.peers)];
-  const running = suspects.find((peer) => mayRunOn(peer, evidence, cluster));
+  const running = suspects.find((peer) => peer !== except && mayRunOn(peer, evidence, cluster));
   if (running === undefined) return undefined;
   if (unfenced !== undefined && cluster.nodes.get(running)?.membership !== 'online') {
     const reason = `${running} is offline and may still run ${resource}; start that node or fix fencing: ${unfenced}`;
@@ -68,11 +71,17 @@ export function clearHotPromotion(evidence: Evidence, resource: string): HotClea
   const retry = (reason: string): HotClearance => ({ kind: 'retry', reason });
   if (!engine || !isComplete(engine))
     return refuse(`${me} has no complete replica of ${resource}: wait for the initial sync`);
-  if (engine.generation <= durable.outdated_through) {
+  // A promotion before the fencing records the old generation as outdated. It may have been interrupted.
+  const isResuming =
+    evidence.witness !== undefined && durable.owner === me && durable.generation > engine.generation;
+  if (engine.generation <= durable.outdated_through && !isResuming) {
     return refuse(
       `the local replica is outdated since generation ${durable.outdated_through}: start the node that last ran ${resource}`,
     );
   }
+  const successor = grantHolder(evidence, engine);
+  if (successor !== undefined)
+    return refuse(`${successor} has continued without the local replica: promote ${successor}`);
   const unquorate = whyNoQuorum(evidence);
   if (unquorate !== undefined) return retry(unquorate);
   if (cluster?.dc === undefined) return retry(`cannot promote ${resource}: ${whyNoCib(evidence)}`);
@@ -99,9 +108,13 @@ export function clearHotPromotion(evidence: Evidence, resource: string): HotClea
   }
   const owner = durable.owner === me || durable.owner === null ? undefined : durable.owner;
   const owners = owner === undefined ? evidence.peers : [owner];
-  const obstacle = runningElsewhere(owners, evidence, cluster, resource);
+  const unfenced = replaceableFencing(evidence, engine, cluster);
+  const obstacle = runningElsewhere(owners, evidence, cluster, resource, unfenced);
   if (obstacle) return obstacle;
-  if (!constraint || isOwn(constraint, evidence, engine)) return { kind: 'allow', generation };
+  const refusal = engine.state === 'in-sync' ? evidence.witness?.refusal : undefined;
+  if (refusal !== undefined) return retry(refusal);
+  if (!constraint || isOwn(constraint, evidence, engine))
+    return { kind: 'allow', generation, ...(unfenced !== undefined && { unfenced }) };
   return {
     kind: 'replace-constraint',
     stale: constraint,
@@ -147,9 +160,10 @@ export function clearColdStart(evidence: Evidence, resource: string, generation:
     const reason = `a cold start would discard the in-memory copy of ${resource} on ${holder}: promote ${holder}`;
     return { kind: 'refuse', reason };
   }
-  // With working fencing, Pacemaker fences lost nodes before any promote. With boot_elsewhere, no other check rules
-  // out a second guest or a remaining replica, so every online peer must report its state.
-  const suspects = evidence.boot_elsewhere ? evidence.peers : [];
+  // With requires=quorum, Pacemaker promotes before it has fenced the lost nodes. With boot_elsewhere, no other check
+  // rules out a second guest or a remaining replica, so every online peer must report its state.
+  const isUnfenced = (peer: string) => cluster.fencing && cluster.nodes.get(peer)?.awaits_fencing === true;
+  const suspects = evidence.peers.filter((peer) => evidence.boot_elsewhere || isUnfenced(peer));
   const obstacle = runningElsewhere(suspects, evidence, cluster, resource);
   if (obstacle) return obstacle;
   const wanted: FencingConstraint = { owner: me, generation, engine_id: engine.engine_id };

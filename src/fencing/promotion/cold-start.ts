@@ -20,7 +20,7 @@ export function decideColdEligibility(evidence: NodeEvidence, resource: string):
   // A peer with newer state is the simpler remedy.
   if (loss !== undefined) return refuse(older ?? loss);
   const doubt = older ?? whyNotProvenNewest(evidence, resource);
-  // With boot_elsewhere, Pacemaker fences lost nodes before any promote. `clearColdStart` verifies that.
+  // With boot_elsewhere, `clearColdStart` verifies that the lost nodes are fenced.
   if (doubt !== undefined) return boot_elsewhere ? { kind: 'cold', is_preferred: false } : refuse(doubt);
   const isNewest = [...peer_disks.values()].every((one) => !one || one.generation < durable.generation);
   return { kind: 'cold', is_preferred: durable.owner === me || isNewest };

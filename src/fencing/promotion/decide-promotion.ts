@@ -48,6 +48,8 @@ export interface PromotionEvidence extends NodeEvidence {
 export interface NewGeneration {
   readonly generation: number;
   readonly sync: 'solo' | 'protected';
+  /** The generation of a primary that is not fenced yet. This node must never acknowledge its checkpoints again. */
+  readonly outdated_through?: number;
 }
 
 export type Promotion =

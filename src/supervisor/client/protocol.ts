@@ -26,6 +26,8 @@ export const supervisorRequest = v.variant('command', [
   }),
   /** Adopts the generation in forced-boot.json. */
   v.strictObject({ ...envelope, command: v.literal('force-boot') }),
+  /** Gives up the witness's ticket without the peer's consent. Returns `was_bound`. */
+  v.strictObject({ ...envelope, command: v.literal('disarm'), force: v.boolean() }),
   /** Returns the fencing evidence and the next step. */
   v.strictObject({ ...envelope, command: v.literal('fencing') }),
   /** Freezes the guest's file systems for a limited time and returns their `count`. */

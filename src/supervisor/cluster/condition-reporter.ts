@@ -94,7 +94,7 @@ export class ConditionReporter {
   /** Runs about once a second. */
   tick(): void {
     this.#reportFailure();
-    if (this.#state.phase === 'starting') return;
+    if (this.#state.phase === 'starting' || this.#state.isCibHeld) return;
     const { condition } = this;
     this.#parts.protection.want(condition ? formatCondition(condition) : null);
     if (condition && condition.name !== 'unready') void this.#agent?.check(() => this.#canGuestReply());

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Logger } from 'pino';
-import { monotonic, wallClock } from '../../common/clock.js';
+import { monotonic } from '../../common/clock.js';
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { EngineRefusal } from '../../engine/client.js';
@@ -20,20 +20,22 @@ import {
   type HotClearance,
 } from '../../fencing/promotion/clearance.js';
 import { decideWatch, type Watch } from '../../fencing/decide-watch.js';
-import type { EngineEvidence, Evidence } from '../../fencing/evidence.js';
+import type { Evidence } from '../../fencing/evidence.js';
 import { explainDecision, explainEvidence, explainPromotion } from '../../fencing/explain.js';
 import { outcomeOf, expectedOutcome, type Outcome } from '../../fencing/outcome.js';
 import { isLost } from '../../fencing/proof.js';
 import { formatToken, outdatedAttribute } from '../../fencing/outdate-token.js';
 import { placeConstraint, removeConstraint } from '../../pacemaker/update-constraint.js';
-import { ignoreEarlierFencing, markRecentlyFenced, type ClusterView } from '../../pacemaker/cluster-view.js';
+import { mayContinueEarly } from '../../fencing/witness-rules.js';
 import { checkNodeResponds, clusterView } from '../../pacemaker/dc-query.js';
 import { fencingRecords, setPrivateAttribute } from '../../pacemaker/tools.js';
 import { runUnprotected, type UnprotectedParameters } from './run-unprotected.js';
 import type { Launch } from '../../state/launch.js';
 import type { StateStore } from '../../state/store.js';
-import { queryCluster, type ClusterSnapshot } from './snapshot.js';
+import { NO_SNAPSHOT, queryCluster, type ClusterSnapshot } from './snapshot.js';
 import type { ResourceState } from '../resource-state.js';
+import type { WitnessCoordinator } from '../witness/witness-coordinator.js';
+import { dateFencings, engineEvidence } from './engine-evidence.js';
 
 interface Explanation {
   readonly seen: readonly string[];
@@ -67,6 +69,7 @@ export class FencingCoordinator {
   readonly #stateStore: StateStore;
   readonly #log: Logger;
   readonly #state: ResourceState;
+  readonly #witness: WitnessCoordinator;
   /** The generation in the secondary's outdate notice. */
   #outdateNotice: number | undefined;
   #linkDownSince: number | undefined;
@@ -82,7 +85,14 @@ export class FencingCoordinator {
   /** The generation of the local guest that was killed because a peer took over. */
   #givenUp: number | undefined;
 
-  constructor(launch: Launch, stateStore: StateStore, log: Logger, state: ResourceState) {
+  constructor(
+    launch: Launch,
+    stateStore: StateStore,
+    log: Logger,
+    state: ResourceState,
+    witness: WitnessCoordinator,
+  ) {
+    this.#witness = witness;
     this.#launch = launch;
     this.#stateStore = stateStore;
     this.#log = log;
@@ -121,6 +131,19 @@ export class FencingCoordinator {
       this.#log.debug({ error: messageOf(error) }, 'fencing step skipped: failed to read the engine status');
     } finally {
       this.#isWatching = false;
+    }
+  }
+
+  /** Runs unprotected with the witness's grant, if the pair is armed. This needs no answer from the cluster. Never throws. */
+  async continueEarly(): Promise<void> {
+    try {
+      const status = await this.#state.engineStatus();
+      const evidence = this.#evidence(status, NO_SNAPSHOT);
+      if (!status || !mayContinueEarly(evidence) || !(await this.#witness.reachesMajority())) return;
+      const generation = Math.max(status.generation, evidence.durable.generation) + 1;
+      await this.#enterSolo(generation, status.peer.connections, 'witness');
+    } catch (error) {
+      this.#logOnce(messageOf(error));
     }
   }
 
@@ -300,6 +323,9 @@ export class FencingCoordinator {
       case 'acknowledge-outdate':
         await this.#acknowledgeRequest(decision);
         return;
+      case 'discard-replica':
+        await this.#state.exclusively(() => this.#outdate(decision.through, Infinity));
+        return;
       case 'enter-solo':
         await this.#enterSolo(decision.generation, connections, decision.proof);
         return;
@@ -354,11 +380,14 @@ export class FencingCoordinator {
 
   async #runUnprotected(solo: UnprotectedParameters): Promise<void> {
     if (this.#state.isStopRequested) throw new AgentError('refused', 'the guest is being shut down');
-    await runUnprotected(
-      this.#state.requireSession(),
-      { stateStore: this.#stateStore, log: this.#log },
-      solo,
-    );
+    const parts = { stateStore: this.#stateStore, log: this.#log };
+    const run = () => runUnprotected(this.#state.requireSession(), parts, solo);
+    const isEarly = solo.proof === 'witness';
+    // A secondary that sends an outdate notice has not used the grant.
+    await (solo.proof === 'farewell'
+      ? run()
+      : this.#witness.tickets.withGrant(isEarly ? 'early' : 'proven', run));
+    if (isEarly) this.#state.holdCibWrites(limits.cib_hold_detection_ms);
     if (!this.#state.isDemoting) await this.#state.refresh();
   }
 
@@ -380,6 +409,7 @@ export class FencingCoordinator {
         state_lost: sync === 'unknown',
       },
       outdate_notice: this.#outdateNotice,
+      witness: this.#witness.evidence(status),
       allow_unfenced: launch.allow_unfenced,
       promoting: this.#isPromoting,
       boot_elsewhere: launch.boot_elsewhere,
@@ -392,40 +422,4 @@ export class FencingCoordinator {
     this.#lastMessage = message;
     this.#log.info({ guardian: message }, 'fencing step');
   }
-}
-
-/** Compares the fencing records with the engine's last contact with its peer. */
-function dateFencings(cluster: ClusterView, status: EngineStatus | undefined): ClusterView {
-  const [now_ms, silence_ms] = [wallClock(), status?.peer.silence_ms ?? 0];
-  const view = markRecentlyFenced(cluster, now_ms, silence_ms, hasGuest(status));
-  // In these states, the peer had the other copy at the last contact.
-  const peer = status && ['protected', 'frozen', 'in-sync'].includes(status.state) ? status.peer.node : null;
-  return peer === null
-    ? view
-    : ignoreEarlierFencing(view, peer, now_ms - silence_ms - limits.fencing_record_slack_ms);
-}
-
-/** Whether the engine has the guest or a complete replica. Its peer then had the counterpart. */
-function hasGuest(status: EngineStatus | undefined): boolean {
-  return status?.role === 'primary' || (status !== undefined && isComplete(status));
-}
-
-function engineEvidence(
-  { engine_id, role, state, generation, peer, swap_generation, disks_wait_ms, disks_refuse }: EngineStatus,
-  link_down_ms: number,
-): EngineEvidence {
-  const disks_stalled = disks_refuse || disks_wait_ms >= limits.disk_stall_ms;
-  const { connected, silent } = peer;
-  const role_reversal = swap_generation !== null;
-  return {
-    engine_id,
-    role,
-    state,
-    generation,
-    connected,
-    silent,
-    link_down_ms,
-    disks_stalled,
-    role_reversal,
-  };
 }

@@ -121,8 +121,9 @@ export class Publisher {
   /**
    * Updates all attributes from the last engine status. Does nothing until state.json is loaded.
    * @param mayRun the engine has failed, but its guest may still be running
+   * @param isCibHeld only the private attributes may change
    */
-  publish(phase: Phase, engine: EngineStatus | undefined, mayRun = false): void {
+  publish(phase: Phase, engine: EngineStatus | undefined, mayRun = false, isCibHeld = false): void {
     const { launch, stateStore, score, disk, inconsistency, generation, shown } = this.#parts;
     const { durable } = stateStore;
     if (!durable) return;
@@ -142,10 +143,11 @@ export class Publisher {
       ...stores,
       boot: this.#bootWatch.evidence,
     });
-    score.want(scoreAttributeValue(wanted, alive?.state, this.#needsTopScore));
+    if (!isCibHeld) score.want(scoreAttributeValue(wanted, alive?.state, this.#needsTopScore));
     const role = mayRun ? 'primary' : roleOf(alive);
     if (alive && launch.copies !== 'none') inconsistency.want(alive.half_copies ? 'true' : null);
     disk.want(formatNodeState(durable, role, blank_disks, stores));
+    if (isCibHeld) return;
     generation.want(alive && role !== 'secondary' ? String(alive.generation) : null);
     const lacks_disks = this.#diskError !== null;
     const { since: frozen_since } = this.#frozen;

@@ -15,7 +15,7 @@ export interface UnprotectedParameters {
 
 /**
  * Persists the new generation and tells the engine to run unprotected. The write can be slow, so quorum is checked
- * again in between.
+ * again in between. A witness's grant needs no quorum.
  * @throws AgentError refused: the proof no longer applies; unavailable: quorum was lost
  */
 export async function runUnprotected(
@@ -29,7 +29,8 @@ export async function runUnprotected(
   const isResponsive = peer.connected && !peer.silent;
   if (!waits || isResponsive || !isProven)
     throw new AgentError('refused', 'the guest is no longer waiting for the peer');
-  const obstacle = async () => ((await hasQuorum()) ? undefined : 'quorum was lost while writing state.json');
+  const obstacle = async () =>
+    proof === 'witness' || (await hasQuorum()) ? undefined : 'quorum was lost while writing state.json';
   const begun = { generation, sync: 'solo' } as const;
   await stateStore.beginGeneration(begun, () => session.enterSolo(generation, connections), obstacle);
   log.warn(

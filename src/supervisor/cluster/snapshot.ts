@@ -21,6 +21,14 @@ export type ClusterSnapshot = Pick<
   'cluster' | 'cluster_error' | 'quorate' | 'requests' | 'acks' | 'others'
 >;
 
+export const NO_SNAPSHOT: ClusterSnapshot = {
+  cluster: undefined,
+  quorate: false,
+  requests: new Map(),
+  acks: new Map(),
+  others: new Map(),
+};
+
 export interface QueryTimeouts {
   /** The shortest timeout for a remote DC. */
   readonly dc_ms?: number;
@@ -72,7 +80,7 @@ async function queryMembers(
 async function queryRequests(resource: string): Promise<ClusterSnapshot> {
   const requests = await queryTokens(requestAttribute(resource));
   const acks = requests.size > 0 ? await queryTokens(outdatedAttribute(resource)) : new Map<string, never>();
-  return { cluster: undefined, quorate: false, requests, acks, others: new Map() };
+  return { ...NO_SNAPSHOT, requests, acks };
 }
 
 async function queryTokens(attribute: string): Promise<OutdateTokens> {

@@ -28,6 +28,8 @@ export interface MonitorEvidence {
   readonly sync?: ReplicationState | undefined;
   /** An engine failure will be reported to Pacemaker once the cluster is idle. */
   readonly report_due?: boolean;
+  /** A degraded result would abort a transition that promotes other VMs. */
+  readonly is_cib_held?: boolean;
   /** Why the last parameter change could not be applied. */
   readonly unheeded?: string | undefined;
   readonly failure: string | undefined;
@@ -61,7 +63,8 @@ function plain(code: ExitCode, reason?: string): MonitorVerdict {
 
 /** The OCF monitor code. Pure. A frozen primary is healthy: a failed monitor would destroy the only valid guest. */
 export function decideMonitor(evidence: MonitorEvidence): MonitorVerdict {
-  const verdict = baseVerdict(evidence);
+  const base = baseVerdict(evidence);
+  const verdict = evidence.is_cib_held && base.code === exitCode.promoted ? plain(base.code) : base;
   const { unheeded } = evidence;
   if (unheeded === undefined || verdict.reason !== undefined) return verdict;
   const recurring = verdict.code === exitCode.promoted ? exitCode.degraded_promoted : verdict.recurring;

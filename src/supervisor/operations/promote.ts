@@ -16,6 +16,7 @@ import { resumeGuest } from './resume-guest.js';
 import { CONSTRAINT_UNVERIFIED, type FencingCoordinator } from '../cluster/fencing-coordinator.js';
 import { queryCluster, type ClusterSnapshot } from '../cluster/snapshot.js';
 import type { ResourceState, SupervisorParts } from '../resource-state.js';
+import type { WitnessCoordinator } from '../witness/witness-coordinator.js';
 
 /** `already`: the guest runs here. */
 export type Promoted = 'hot' | 'cold' | 'already';
@@ -31,9 +32,16 @@ export class Promoter {
   readonly #parts: SupervisorParts;
   readonly #state: ResourceState;
   readonly #coordinator: FencingCoordinator;
+  readonly #witness: WitnessCoordinator;
   #isInProgress = false;
 
-  constructor(parts: SupervisorParts, state: ResourceState, coordinator: FencingCoordinator) {
+  constructor(
+    parts: SupervisorParts,
+    state: ResourceState,
+    coordinator: FencingCoordinator,
+    witness: WitnessCoordinator,
+  ) {
+    this.#witness = witness;
     this.#parts = parts;
     this.#state = state;
     this.#coordinator = coordinator;
@@ -138,31 +146,52 @@ export class Promoter {
     if (decision.kind === 'refuse')
       throw new AgentError(isAnswered ? 'refused' : 'unavailable', decision.reason);
     const { kind: mode, generation, sync } = decision;
-    await this.#verifyExclusive(decision, engine, snapshot);
+    const unfenced = await this.#verifyExclusive(decision, engine, snapshot);
     const timeoutMs = Math.max(deadline - monotonic(), 1);
-    if (mode === 'hot') await resumeGuest(session, stateStore, { generation, sync }, timeoutMs);
+    if (mode === 'hot') await this.#resume(engine, { generation, sync }, unfenced, timeoutMs);
     else {
       await stateStore.beginGeneration({ generation, sync }, () =>
         session.promote('cold', generation, timeoutMs),
       );
     }
-    log.info({ mode, generation }, 'promoted');
+    log.info({ mode, generation, ...(unfenced !== undefined && { before_fencing: true }) }, 'promoted');
     return mode;
+  }
+
+  /** @param unfenced the old primary, if the witness's grant replaces its fencing */
+  async #resume(
+    engine: EngineStatus,
+    begun: NewGeneration,
+    unfenced: string | undefined,
+    timeoutMs: number,
+  ): Promise<void> {
+    const [session, { stateStore }, { tickets }] = [this.#state.requireSession(), this.#parts, this.#witness];
+    if (unfenced === undefined) {
+      const resume = () => resumeGuest(session, stateStore, begun, timeoutMs);
+      // A primary that has handed the guest over cannot use the grant.
+      await (engine.state === 'in-sync' ? tickets.withGrant('proven', resume) : resume());
+      return;
+    }
+    const early = { ...begun, outdated_through: engine.generation };
+    await tickets.withGrant('early', () => resumeGuest(session, stateStore, early, timeoutMs));
+    this.#state.holdCibWrites(limits.cib_hold_promotion_ms);
+    void this.#witness.announceUntilFenced(unfenced);
   }
 
   /**
    * Verifies that no other node runs the guest or has a later generation (I3).
+   * @returns the old primary if it is not fenced yet, so that the promotion needs the witness's grant instead
    * @throws AgentError unavailable: not proven yet; refused: promotion is forbidden
    */
   async #verifyExclusive(
     { kind, generation }: { readonly kind: 'hot' | 'cold' } & NewGeneration,
     engine: EngineStatus,
     snapshot: Promise<ClusterSnapshot>,
-  ): Promise<void> {
+  ): Promise<string | undefined> {
     const promotion = await (kind === 'cold'
       ? this.#coordinator.checkColdStart(engine, generation, snapshot)
       : this.#coordinator.checkPromotion(engine, snapshot));
-    if (promotion.kind === 'allow') return;
+    if (promotion.kind === 'allow') return 'unfenced' in promotion ? promotion.unfenced : undefined;
     throw new AgentError(promotion.kind === 'retry' ? 'unavailable' : 'refused', promotion.reason);
   }
 }

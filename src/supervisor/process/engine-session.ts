@@ -154,6 +154,10 @@ export class EngineSession {
     return withEngine(this.#paths.engine_socket, (engine) => engine.acceptGenerations(first, last));
   }
 
+  announce(): Promise<void> {
+    return withEngine(this.#paths.engine_socket, (engine) => engine.announce());
+  }
+
   /** Asks the guest to power itself off. */
   pressPowerButton(): Promise<void> {
     return this.#run((engine) => engine.pressPowerButton());

@@ -14,6 +14,7 @@ import {
   valuesOf,
   type ParameterTexts,
 } from '../../pacemaker/parameter-texts.js';
+import type { ParameterValues } from '../../pacemaker/parameters.js';
 import { setPrivateAttribute } from '../../pacemaker/tools.js';
 import { readSettingsRecord, writeSettingsRecord, type SettingsRecord } from '../../state/settings-record.js';
 import type { ResourceState } from '../resource-state.js';
@@ -36,6 +37,7 @@ export class SettingsReconciler {
   readonly #parts: LiveEngineParts;
   readonly #state: ResourceState;
   readonly #engine: LiveEngine;
+  readonly #configureWitness: (values: ParameterValues) => Promise<void>;
   readonly #queue = new SerialQueue();
   /** The state directory may hang, so its writes do not block a pass. */
   readonly #durableWrites = new SerialQueue();
@@ -48,7 +50,13 @@ export class SettingsReconciler {
   #isRestartDue = false;
   #bootCheck: { readonly texts: ParameterTexts; readonly at: number; readonly error?: string } | undefined;
 
-  constructor(parts: LiveEngineParts, state: ResourceState) {
+  /** @param configureWitness receives the values in effect after each pass */
+  constructor(
+    parts: LiveEngineParts,
+    state: ResourceState,
+    configureWitness: (values: ParameterValues) => Promise<void>,
+  ) {
+    this.#configureWitness = configureWitness;
     this.#parts = parts;
     this.#state = state;
     this.#engine = new LiveEngine(parts);
@@ -138,6 +146,7 @@ export class SettingsReconciler {
       bootsDifferently(launch.resource, own, guest.settings);
     await this.#publish({ listen: applied.ends.listen, values: applied.values, shared }, instances);
     await this.#save(await this.#checkPending(applied, configured));
+    await this.#configureWitness(valuesOf(launch.resource, applied.values));
   }
 
   async #firstRecord(): Promise<SettingsRecord> {

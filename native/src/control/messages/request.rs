@@ -112,6 +112,8 @@ pub enum Command {
     },
     /// Reset the guest at once.
     ResetGuest {},
+    /// Announce the guest on its networks, as a promotion does.
+    Announce {},
     /// Grow a disk. The reply follows when both hosts have the new size.
     ResizeDisk {
         /// The target name of the disk.

@@ -8,7 +8,7 @@ use super::switchover::demotion::Demotion;
 use super::{Engine, Fatal, Mode, Next, PeerCaller, Ports, Primary};
 use crate::control::{EngineCommand, ErrorCode, OkBody, PendingCommand, PromoteMode, ReplyHandle};
 use crate::disk::{OtherHolders, Storage, Writes};
-use crate::guest::{Devices, RunControl, Vm};
+use crate::guest::{Devices, Network, RunControl, Vm};
 use crate::link::Accept;
 use crate::link::LinkError;
 use crate::release::{PeerOutdated, Promoted, Solo};
@@ -107,6 +107,10 @@ impl<P: Ports> Primary<P> {
                     self.reboot_guest(engine, mode, reply)?;
                 }
                 EngineCommand::ResetGuest => self.reset_guest(engine, reply)?,
+                EngineCommand::Announce => match self.guest.announce() {
+                    Ok(()) => reply.ok(OkBody::Empty),
+                    Err(error) => reply.error(ErrorCode::GuestBroken, report::chain(&error)),
+                },
                 EngineCommand::ChangeDrive {
                     name,
                     action,

@@ -60,6 +60,7 @@ impl<P: Ports> Secondary<P> {
             | EngineCommand::AgentShutdown
             | EngineCommand::RebootGuest { .. }
             | EngineCommand::ResetGuest
+            | EngineCommand::Announce
             | EngineCommand::ChangeDrive { .. }
             | EngineCommand::EndGuest
             | EngineCommand::RestartStatistics => order.reply.error(

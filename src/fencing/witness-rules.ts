@@ -1,0 +1,41 @@
+// What a witness changes in the fencing decisions. `arming.ts` decides whether a node uses one. Pure.
+import type { ClusterView } from '../pacemaker/cluster-view.js';
+import type { EngineEvidence, Evidence } from './evidence.js';
+import { whyFencingIsUnreliable } from './proof.js';
+
+/** Whether a primary may ask for the grant as its only proof. A spent grant bars the replica, so the primary must be fit. */
+export function mayContinueEarly({
+  engine,
+  durable,
+  witness,
+}: Pick<Evidence, 'engine' | 'durable' | 'witness'>): boolean {
+  if (!witness?.is_armed || !durable.writable || !engine || engine.disks_stalled) return false;
+  return (engine.state === 'protected' || engine.state === 'frozen') && (engine.silent || !engine.connected);
+}
+
+/**
+ * The lost primary whose fencing the grant can replace in a promotion. Without acks it releases no new output, but it may
+ * still write an acknowledged epoch to a shared disk.
+ */
+export function replaceableFencing(
+  { witness }: Evidence,
+  engine: EngineEvidence,
+  cluster: ClusterView,
+): string | undefined {
+  if (!witness?.is_armed || witness.has_shared_disks || engine.state !== 'in-sync' || engine.role_reversal)
+    return undefined;
+  const isFencingDue =
+    cluster.nodes.get(witness.peer)?.awaits_fencing === true &&
+    whyFencingIsUnreliable(cluster, false) === undefined;
+  return isFencingDue ? witness.peer : undefined;
+}
+
+/**
+ * The peer, if it has started a later generation with the grant. No fencing constraint records that. A peer with a copy in
+ * memory may only have prepared that generation.
+ */
+export function grantHolder({ witness, others }: Evidence, engine: EngineEvidence): string | undefined {
+  const other = witness && others.get(witness.peer);
+  const isLater = other !== undefined && other.generation > engine.generation && !other.has_copy;
+  return isLater && !engine.role_reversal && engine.state !== 'handed-over' ? witness?.peer : undefined;
+}

@@ -1,0 +1,87 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { monotonic } from '../../common/clock.js';
+import { messageOf } from '../../common/error.js';
+import { limits } from '../../common/limits.js';
+import { runsGuest, type EngineStatus } from '../../engine/messages.js';
+import { isBound } from '../../fencing/arming.js';
+import type { Evidence } from '../../fencing/evidence.js';
+import { clusterView } from '../../pacemaker/dc-query.js';
+import { witnessLimits } from '../../witness/limits.js';
+import type { ResourceState } from '../resource-state.js';
+import { Armer, type ArmerParts } from './armer.js';
+import { TicketKeeper } from './ticket-keeper.js';
+import { reachesMajority } from './witness-settings.js';
+
+/** Everything that one instance does with a witness. Without the parameter, it opens no socket and runs no tool. */
+export class WitnessCoordinator {
+  readonly tickets: TicketKeeper;
+  readonly armer: Armer;
+  readonly #parts: ArmerParts;
+  readonly #state: ResourceState;
+  readonly #continueAlone: () => Promise<void>;
+  #isContinuing = false;
+  #silentSince: number | undefined;
+
+  /** @param continueAlone makes the primary run unprotected with the grant, if it may */
+  constructor(parts: ArmerParts, state: ResourceState, continueAlone: () => Promise<void>) {
+    this.#parts = parts;
+    this.#state = state;
+    this.#continueAlone = continueAlone;
+    this.tickets = new TicketKeeper(parts.paths, () => {
+      this.#afterBeat();
+    });
+    this.armer = new Armer(parts, state, this.tickets);
+  }
+
+  evidence(engine: EngineStatus | undefined): Evidence['witness'] {
+    const { own, refusal } = this.tickets;
+    if (!own || !isBound(own) || (engine && engine.generation !== own.generation)) return undefined;
+    const is_armed = own.stage === 'armed' && engine?.peer.connections === own.connections;
+    return {
+      peer: own.peer,
+      is_armed,
+      refusal,
+      has_shared_disks: this.#parts.launch.shared_disks.length > 0,
+    };
+  }
+
+  /** Whether this node reaches most of the votes, so that the lost peer cannot have it fenced. */
+  async reachesMajority(): Promise<boolean> {
+    const [{ own, client }, { settings }] = [this.tickets, this.armer];
+    if (!own || !settings || 'problem' in settings) return false;
+    return await reachesMajority(client, settings, this.#parts.launch.node, own);
+  }
+
+  /**
+   * Follows a promotion that did not wait for the fencing. The old primary may still release packets that were
+   * acknowledged, and a switch would then send the guest's traffic to its port. Never throws.
+   */
+  async announceUntilFenced(peer: string): Promise<void> {
+    const { resource, node } = this.#parts.launch;
+    for (let isPending = true; isPending;) {
+      await sleep(limits.announce_ms, undefined, { ref: false });
+      if (!this.#state.isActive || !runsGuest(this.#state.local.seen?.state)) return;
+      const cluster = await clusterView(resource, node, limits.cluster_tool_ms).catch(() => undefined);
+      isPending = cluster === undefined || cluster.nodes.get(peer)?.awaits_fencing === true;
+      await this.#state.local.session?.announce().catch((error: unknown) => {
+        this.#parts.log.warn(`failed to announce the guest on its network: ${messageOf(error)}`);
+      });
+    }
+  }
+
+  #afterBeat(): void {
+    this.armer.poke();
+    const { own, heartbeat } = this.tickets;
+    const silent_ms = own?.stage === 'armed' ? (heartbeat?.view?.peer_silent_ms ?? 0) : 0;
+    const isSuspect = silent_ms >= witnessLimits.silence_ms / 2;
+    this.#silentSince = isSuspect ? (this.#silentSince ?? monotonic()) : undefined;
+    // The peer may have failed, and Pacemaker is about to promote its guests.
+    if (monotonic() - (this.#silentSince ?? -Infinity) < limits.cib_hold_detection_ms)
+      this.#state.holdCibWrites(witnessLimits.reply_ms);
+    if (own?.side !== 'primary' || silent_ms < witnessLimits.silence_ms || this.#isContinuing) return;
+    this.#isContinuing = true;
+    void this.#continueAlone().finally(() => {
+      this.#isContinuing = false;
+    });
+  }
+}

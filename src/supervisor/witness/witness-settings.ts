@@ -1,0 +1,94 @@
+// Turns the parameter `witness` into addresses and a key, and finds the witnesses that answer.
+import { messageOf } from '../../common/error.js';
+import { nodeNamesById } from '../../pacemaker/cib.js';
+import { parseCmap } from '../../pacemaker/corosync-links.js';
+import type { ParameterValues } from '../../pacemaker/parameters.js';
+import { cibNodes, corosyncMap } from '../../pacemaker/tools.js';
+import type { WitnessClient } from '../../witness/client.js';
+import { findWitnessHosts, votersOf, type Voter, type WitnessHost } from '../../witness/hosts.js';
+import { readWitnessKey, witnessKeyPath, type WitnessKey } from '../../witness/key.js';
+
+export interface UsableSettings {
+  readonly key: WitnessKey;
+  readonly hosts: readonly WitnessHost[];
+  /** The entries that name no voter. */
+  readonly unusable: readonly string[];
+  readonly voters: readonly Voter[];
+}
+
+/** `problem` says why no witness can be used, and what to do. */
+export type WitnessSettings = UsableSettings | { readonly problem: string };
+
+/** @throws AgentError if the cluster does not answer */
+export async function readWitnessSettings(
+  values: Pick<ParameterValues, 'witness' | 'key'>,
+): Promise<WitnessSettings> {
+  const key = await readWitnessKey(witnessKeyPath(values.key)).catch(messageOf);
+  if (typeof key === 'string') return { problem: key };
+  const [cmap, nodes] = await Promise.all([corosyncMap(), cibNodes()]);
+  const voters = votersOf(parseCmap(cmap), nodeNamesById(nodes));
+  return { key, voters, ...(await findWitnessHosts(values.witness, voters)) };
+}
+
+/** Whether `me` and these hosts have most of the votes. A partition without them cannot fence `me`. Pure. */
+export function isMajority(
+  voters: readonly Voter[],
+  me: string,
+  hosts: readonly Pick<Voter, 'name'>[],
+): boolean {
+  const sum = (some: readonly Voter[]) => some.reduce((total, { votes }) => total + votes, 0);
+  const reached = voters.filter(({ name }) => name === me || hosts.some((host) => host.name === name));
+  return 2 * sum(reached) > sum(voters);
+}
+
+export function silentWitness({ name, port }: Pick<WitnessHost, 'name' | 'port'>): string {
+  return `the witness on ${name} does not answer: start kemari-witness there with this cluster's witness.key, and open UDP port ${port}`;
+}
+
+/** @returns the first witness outside the pair that answers, or why the pair cannot use one */
+export async function chooseWitness(
+  client: WitnessClient,
+  { key, hosts, unusable, voters }: UsableSettings,
+  [me, peer]: readonly [string, string],
+): Promise<WitnessHost | string> {
+  const third = hosts.filter(({ name }) => name !== me && name !== peer);
+  if (!isMajority(voters, me, third)) {
+    const others = voters.filter(({ name }) => name !== me && name !== peer);
+    if (others.length === 0)
+      return 'a witness needs a third vote: add a quorum device, and run the witness on its host';
+    const what =
+      unusable.length > 0
+        ? `${unusable.join(' and ')} is not a known host with a vote`
+        : 'too few hosts with a vote run a witness';
+    const names = (others.some(({ is_node }) => is_node) ? voters : others).map(({ name }) => name);
+    return `${what}: set witness="${names.join(' ')}"`;
+  }
+  const answers = await Promise.all(third.map((host) => client.ping(host, key)));
+  const answering = third.filter((_, index) => answers[index]);
+  const silent = third.find((host) => !answering.includes(host));
+  if (answering[0] && isMajority(voters, me, answering)) return answering[0];
+  return silent
+    ? silentWitness(silent)
+    : 'no host outside the pair runs a witness: add one to the parameter witness';
+}
+
+/** Whether this node reaches most of the votes now. Returns as soon as enough witnesses have answered. */
+export function reachesMajority(
+  client: WitnessClient,
+  { key, hosts, voters }: UsableSettings,
+  me: string,
+  { host, peer }: { readonly host: string; readonly peer: string },
+): Promise<boolean> {
+  const reached = [{ name: host }];
+  if (isMajority(voters, me, reached)) return Promise.resolve(true);
+  return new Promise((resolve) => {
+    const ask = async (other: WitnessHost) => {
+      if (await client.ping(other, key)) reached.push(other);
+      if (isMajority(voters, me, reached)) resolve(true);
+    };
+    const others = hosts.filter(({ name }) => ![me, host, peer].includes(name));
+    void Promise.all(others.map(ask)).then(() => {
+      resolve(false);
+    });
+  });
+}
