@@ -96,6 +96,9 @@ pub struct Disk {
     /// The response to an I/O error of the storage.
     #[serde(default)]
     pub error_policy: ErrorPolicy,
+    /// The guest's discards succeed, but do not reach the storage.
+    #[serde(default)]
+    pub ignores_discards: bool,
     /// The serial number reported to the guest.
     pub serial: Option<String>,
     /// The boot priority, lowest first. The firmware skips disks without one.

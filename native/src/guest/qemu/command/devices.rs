@@ -58,8 +58,9 @@ pub fn options(machine: &Machine, fds: Descriptors<'_>) -> Vec<(&'static str, St
     list
 }
 
-pub fn is_virtio_console(device: &Device) -> bool {
-    device.driver == "virtconsole"
+/// Whether the device replaces COM1 as the console.
+pub fn is_console(device: &Device) -> bool {
+    matches!(device.driver.as_str(), "virtconsole" | "isa-serial")
 }
 
 fn plain_device(device: &Device) -> String {
@@ -70,7 +71,7 @@ fn plain_device(device: &Device) -> String {
     } = device;
     match virtio {
         Some(virtio) => format!("{driver},{}{properties}", transport(*virtio)),
-        None if is_virtio_console(device) => format!("{driver},chardev=console{properties}"),
+        None if is_console(device) => format!("{driver},chardev=console{properties}"),
         None => format!("{driver}{properties}"),
     }
 }

@@ -133,7 +133,7 @@ pub fn device_arguments(
     }
     // The engine relays the console. Pipes merge single bytes, where a socket would be full after a few hundred.
     add("-chardev", "stdio,id=console,signal=off".into());
-    if !machine.devices.iter().any(devices::is_virtio_console) {
+    if !machine.devices.iter().any(devices::is_console) {
         add("-serial", "chardev:console".into());
     }
     add(
@@ -272,6 +272,16 @@ mod tests {
         for option in ["-kernel", "-initrd", "-append"] {
             assert!(!list(&machine).contains(option), "{option}");
         }
+    }
+
+    #[test]
+    fn another_serial_port_replaces_com1() {
+        let mut machine = machine();
+        assert!(list(&machine).contains(" -serial chardev:console "));
+        let port = serde_json::json!([{"driver": "isa-serial", "properties": {"index": "1"}}]);
+        machine.devices = serde_json::from_value(port).expect("devices");
+        assert!(list(&machine).contains(" -device isa-serial,chardev=console,index=1 "));
+        assert!(!list(&machine).contains(" -serial "));
     }
 
     #[test]

@@ -35,9 +35,14 @@ pub fn options(machine: &Machine, ends: &[DiskEnd]) -> Vec<(&'static str, String
 
 fn nbd_client(node: &str, disk: &Disk, end: DiskEnd) -> String {
     format!(
-        "driver=nbd,node-name={node},server.type=fd,server.str={},read-only={},cache.direct=on,discard=unmap",
+        "driver=nbd,node-name={node},server.type=fd,server.str={},read-only={},cache.direct=on,discard={}",
         end.socket,
-        if disk.read_only { "on" } else { "off" }
+        if disk.read_only { "on" } else { "off" },
+        if disk.ignores_discards {
+            "ignore"
+        } else {
+            "unmap"
+        }
     )
 }
 
@@ -139,6 +144,17 @@ mod tests {
                 )
             );
         }
+    }
+
+    #[test]
+    fn qemu_drops_the_discards_of_a_disk_that_ignores_them() {
+        let mut machine = machine();
+        let disk = json!({
+            "source": {"kind": "local", "path": "/dev/vg/vm1"}, "format": "raw", "read_only": false,
+            "ignores_discards": true,
+        });
+        machine.disks = vec![serde_json::from_value(disk).expect("a disk")];
+        assert!(values(&machine)[0].ends_with(",discard=ignore"));
     }
 
     #[test]
