@@ -6,7 +6,9 @@ import type { ElementReader } from './element-reader.js';
 export const KEMARI_NAMESPACE = 'urn:kemari:domain';
 export const HARDWARE_ELEMENT = 'kemari:hardware';
 
-export type HardwareVersion = 1 | 2;
+const VERSIONS = [1, 2, 3] as const;
+export type HardwareVersion = (typeof VERSIONS)[number];
+export const LATEST_VERSION: HardwareVersion = 3;
 
 /** The element that states the version. libvirt keeps it and gives it no meaning. */
 export function hardwareElement({ children }: Element): Element | undefined {
@@ -15,13 +17,14 @@ export function hardwareElement({ children }: Element): Element | undefined {
 }
 
 export function hardwareVersionOf(root: Element): HardwareVersion {
-  return hardwareElement(root)?.attributes.get('version') === '2' ? 2 : 1;
+  const stated = hardwareElement(root)?.attributes.get('version');
+  return VERSIONS.find((version) => String(version) === stated) ?? 1;
 }
 
 /** Refuses a version that this release does not know. */
 export function checkHardwareVersion(domain: ElementReader): void {
   for (const metadata of domain.children('metadata')) {
-    metadata.child(HARDWARE_ELEMENT)?.choice('version', ['1', '2']);
+    metadata.child(HARDWARE_ELEMENT)?.choice('version', VERSIONS.map(String));
     metadata.skipRest();
   }
 }

@@ -9,6 +9,7 @@ export interface Platform {
   readonly uuid: string;
   /** Otherwise the chipset is i440FX. */
   readonly isQ35: boolean;
+  readonly isXen: boolean;
   readonly isWindows: boolean;
   /** The guest has neither UEFI nor a kernel from the host, so SeaBIOS reads its boot drive. */
   readonly bootsWithBios: boolean;
@@ -65,6 +66,7 @@ export function platformOf(root: Element): Platform {
   return {
     uuid: childOf(root, 'uuid')?.text.toLowerCase() ?? '',
     isQ35: machine.includes('q35'),
+    isXen: isXenDomain(root),
     isWindows: hasHyperv || (metadata !== undefined && namesWindows(metadata)),
     bootsWithBios: bootsWithBios(childOf(root, 'os')),
     isBasic: isBasicDomain(root),

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { fixture, fixtureNames, inspect } from '../domain/domains.js';
+import { fixture, fixtureNames, inLatestVersion, inspect } from '../domain/domains.js';
 import { specOf } from '../domain/spec-of.js';
 import { PROJECT } from '../lab/project.js';
 
@@ -17,11 +17,17 @@ const allowed = JSON.parse(
   readFileSync(join(PROJECT, 'native/src/definition/allowed.json'), 'utf8'),
 ) as Allowed;
 
-const machines = ['', 'assigned/', 'basic/', 'cases/', 'devices/', 'dumps/', 'xen/']
+const machines = ['', 'assigned/', 'basic/', 'cases/', 'defaults/', 'devices/', 'dumps/', 'xen/']
   .flatMap((folder) => fixtureNames(folder))
   .flatMap((name) => {
-    const { vm } = inspect(fixture(name));
-    return vm ? [{ name, machine: specOf(vm).machine }] : [];
+    const versions = {
+      [name]: fixture(name),
+      [`${name} in the latest version`]: inLatestVersion(fixture(name)),
+    };
+    return Object.entries(versions).flatMap(([title, text]) => {
+      const { vm } = inspect(text);
+      return vm ? [{ name: title, machine: specOf(vm).machine }] : [];
+    });
   });
 
 test('the fixtures include machines with many devices', () => {

@@ -2,6 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect } from 'vitest';
 import { AgentError } from '../../src/common/error.js';
+import { LATEST_VERSION } from '../../src/domain/hardware-version.js';
 import {
   inspectDomain,
   parseDomain,
@@ -122,6 +123,12 @@ export function disk(name: string, inside = '', path = `/srv/${name}.img`): stri
 /** In the minimal domain, the new devices are on line 18. */
 export function withDevices(devices: string, text = least): string {
   return text.replace('</devices>', `${devices}\n</devices>`);
+}
+
+/** `text` must not state a hardware version. */
+export function inLatestVersion(text: string): string {
+  const hardware = `<k:hardware xmlns:k='urn:kemari:domain' version='${LATEST_VERSION}'/>`;
+  return text.replace('<devices>', `<metadata>${hardware}</metadata>$&`);
 }
 
 const FIXTURES = new URL('../fixtures/domains/', import.meta.url);

@@ -1,6 +1,15 @@
 // Import writes libvirt's PCI addresses, so that no later edit moves a device.
 import { expect, test } from 'vitest';
-import { disk, fixture, fixtureNames, inspect, least, second, withDevices } from '../domain/domains.js';
+import {
+  disk,
+  fixture,
+  fixtureNames,
+  inLatestVersion,
+  inspect,
+  least,
+  second,
+  withDevices,
+} from '../domain/domains.js';
 import { atImport, hostWithoutQemu, textOf } from './fixture.js';
 
 const q35 = (devices: string): string => withDevices(devices).replace('i440fx', 'q35');
@@ -28,12 +37,6 @@ const samples = [
     ),
   },
 ].filter(({ text }) => layoutOf(text)?.interfaces[0]?.properties);
-/** Import selects this version for some domains; see hardware-version.test.ts. */
-const inVersion2 = (text: string): string =>
-  text.replace(
-    '</domain>',
-    "<metadata><kemari:hardware xmlns:kemari='urn:kemari:domain' version='2'/></metadata>$&",
-  );
 
 test('the samples include the domains with implicit devices', () => {
   expect(samples.filter(({ name }) => !name.endsWith('.xml'))).toHaveLength(3);
@@ -42,7 +45,9 @@ test('the samples include the domains with implicit devices', () => {
 test.each(samples)('import keeps the layout of $name, and is idempotent', async ({ text }) => {
   const host = await hostWithoutQemu();
   const { output } = await atImport(text, host);
-  expect(layoutOf(output)).toEqual(layoutOf(output.includes('kemari:hardware') ? inVersion2(text) : text));
+  expect(layoutOf(output)).toEqual(
+    layoutOf(output.includes('kemari:hardware') ? inLatestVersion(text) : text),
+  );
   expect((await atImport(output, host)).output).toBe(output);
 });
 

@@ -47,10 +47,11 @@ test.each([
     firmware: `/fw/${name}.code`,
     nvram: { path: DEFAULT_NVRAM, template: `/fw/${name}.vars` },
   });
-  const { output } = await atImport(text, host);
+  const { output, vm: imported } = await atImport(text, host);
+  expect(imported).toMatchObject({ firmware: vm?.firmware, nvram: vm?.nvram });
   expect(output.includes('secure="yes"')).toBe(name !== '60-plain');
   // The imported file no longer depends on the descriptors.
-  expect((await atStart(output, await hostWith())).vm).toEqual(vm);
+  expect((await atStart(output, await hostWith())).vm).toEqual(imported);
 });
 
 test('a stateless loader gets neither NVRAM nor an SMM build', async () => {

@@ -1,4 +1,4 @@
-// Settings that release 0.2.0 ignored take effect only after an import.
+// Settings that an earlier release ignored take effect only after an import.
 import { expect, test } from 'vitest';
 import { parseDomain } from '../../src/domain/read-domain.js';
 import { resolveForImport } from '../../src/resolve/resolve-domain.js';
@@ -34,12 +34,9 @@ test('a virtio console appears only in the imported file', async () => {
   expect(await importText(imported)).toBe(imported);
 });
 
-test('import gives a BIOS guest a modern boot disk, and leaves a directly booted guest in version 1', async () => {
+test('import gives a BIOS guest a modern boot disk', async () => {
   const bios = fixture('basic/vm2.xml');
   expect(inspect(await importText(bios)).vm?.disks.map(({ virtio }) => virtio)).toEqual(['modern', 'legacy']);
-  expect(await importText(bios.replace('</os>', '<kernel>/vmlinuz</kernel>$&'))).not.toContain(
-    'kemari:hardware',
-  );
 });
 
 test('the ISA serial port stays the console of a domain that has both', () => {
@@ -50,7 +47,7 @@ test('the ISA serial port stays the console of a domain that has both', () => {
 
 test('import keeps a stated version, and an unknown version is refused', async () => {
   expect(drivers(await importText(withVersion('1')))).toEqual([]);
-  expect(inspect(withVersion('3')).refusals[0]?.text).toContain("has version='3': write '1' or '2'");
+  expect(inspect(withVersion('4')).refusals[0]?.text).toContain("has version='4': write '1' or '2' or '3'");
 });
 
 test.each([

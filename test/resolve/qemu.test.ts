@@ -2,14 +2,13 @@ import { execa } from 'execa';
 import { expect, test } from 'vitest';
 import { hostProbes, type HostProbes } from '../../src/host/probes.js';
 import { DEFAULT_EMULATOR } from '../../src/host/qemu.js';
+import { inLatestVersion } from '../domain/domains.js';
 import { atImport, atStart, domainText, lineOf, textOf } from './fixture.js';
 
 const host = hostProbes();
-/** With a SATA disk, the domain needs no other hardware version. */
+/** The domain states its hardware version, so import does not select one. */
 const withMachine = (attribute: string) =>
-  domainText('machine-alias')
-    .replace(/machine='\w+'/, attribute)
-    .replace("dev='vda' bus='virtio'", "dev='sda' bus='sata'");
+  inLatestVersion(domainText('machine-alias')).replace(/machine='\w+'/, attribute);
 /** Import also writes the PCI addresses of this domain. */
 const ADDRESSES = { line: lineOf(withMachine(''), '<devices') };
 

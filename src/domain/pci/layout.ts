@@ -100,7 +100,7 @@ export function layOutPci(
   const { byDevice, ioWindows } = chooseTransports(
     endpoints,
     kept,
-    (device) => isWindows || (hardwareVersion === 2 && bootDevices.includes(device)),
+    (device) => isWindows || (hardwareVersion >= 2 && bootDevices.includes(device)),
   );
   const legacy = devices.filter((device) => byDevice.get(device) === 'legacy');
 

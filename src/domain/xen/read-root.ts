@@ -14,7 +14,7 @@ function noteKindOfGuest(domain: ElementReader, { cmdline }: Pick<Vm, 'cmdline'>
 
 /** After a refusal, the result is undefined or holds placeholders. */
 export function readXenRoot(domain: ElementReader, given: Platform): Vm | undefined {
-  // No release has run a Xen domain with older hardware.
+  // No release has run a Xen domain with older hardware. Version 3 follows the defaults of QEMU domains.
   const platform: Platform = { ...given, isBasic: false, isQ35: false, hardwareVersion: 2 };
   domain.attribute('type');
   const name = readName(domain);

@@ -1,0 +1,30 @@
+// Import keeps what a guest relies on under libvirt. The expected values are those of `virsh domxml-to-native` (libvirt 9.0).
+import { expect, test } from 'vitest';
+import type { Finding } from '../../src/domain/finding.js';
+import { rankNotices } from '../../src/domain/support/minor.js';
+import { fixture, inspect } from '../domain/domains.js';
+import { atImport, hostWithoutQemu } from './fixture.js';
+
+const domain = (name: string) => fixture(`defaults/${name}.xml`);
+const PLAIN = domain('disk-no-discard');
+
+const imported = async (text: string) => await atImport(text, await hostWithoutQemu());
+/** The latest version that release 0.3.0 runs. */
+const inVersion2 = (text: string) =>
+  inspect(
+    text.replace('<devices>', "<metadata><k:hardware xmlns:k='urn:kemari:domain' version='2'/></metadata>$&"),
+  );
+/** The notices that import shows without --verbose. */
+const visible = ({ notices }: { notices: readonly Finding[] }) =>
+  rankNotices(notices).visible.map(({ feature }) => feature);
+
+test('only an imported virtio interface lacks the VLAN filter', async () => {
+  const trunk = PLAIN.replace('</interface>', "<vlan trunk='yes'><tag id='20'/></vlan>$&");
+  const [before, after] = [inVersion2(trunk), await imported(trunk)];
+  expect(before.vm?.interfaces[0]?.properties).not.toHaveProperty('ctrl_vlan');
+  expect(visible(before)).toContain('vlan-filter');
+  expect(after.vm?.interfaces[0]?.properties).toHaveProperty('ctrl_vlan', 'off');
+  expect(visible(after)).not.toContain('vlan-filter');
+  const e1000 = await imported(trunk.replace("<model type='virtio'/>", "<model type='e1000'/>"));
+  expect(e1000.vm?.interfaces[0]?.properties).not.toHaveProperty('ctrl_vlan');
+});
