@@ -68,6 +68,7 @@ export const machineSpec = v.strictObject({
       marks: v.nullable(v.string()),
       assumed_shared: v.boolean(),
       error_policy: v.optional(v.strictObject({ stop_on_read: v.boolean(), stop_on_write: v.boolean() })),
+      ignores_discards: v.optional(v.literal(true)),
     }),
   ),
   rng: v.nullable(

@@ -63,6 +63,11 @@ export class ElementReader {
     return this.#substitutes.get(name) ?? this.#element.attributes.get(name);
   }
 
+  /** Returns an attribute without marking it as read, so that `finish` still classifies it. */
+  peek(name: string): string | undefined {
+    return this.#element.attributes.get(name);
+  }
+
   /** Gives later readers another value of an attribute. Findings still show the original. */
   substitute(name: string, value: string): void {
     this.#substitutes.set(name, value);

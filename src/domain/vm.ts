@@ -163,6 +163,8 @@ export interface Disk extends Attachment, DiskStorage {
   readonly serial: string | undefined;
   /** The failed requests that pause the guest. Absent if the guest receives all errors. */
   readonly error_policy?: { readonly stop_on_read: boolean; readonly stop_on_write: boolean };
+  /** Absent if the guest's discards reach the storage. */
+  readonly ignores_discards?: true;
   /** The firmware tries the lowest number first. */
   readonly boot_order: number | undefined;
 }

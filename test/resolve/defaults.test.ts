@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import type { Finding } from '../../src/domain/finding.js';
 import { rankNotices } from '../../src/domain/support/minor.js';
 import { fixture, inspect } from '../domain/domains.js';
+import { machineOf } from '../domain/spec-of.js';
 import { atImport, hostWithoutQemu } from './fixture.js';
 
 const domain = (name: string) => fixture(`defaults/${name}.xml`);
@@ -27,4 +28,17 @@ test('only an imported virtio interface lacks the VLAN filter', async () => {
   expect(visible(after)).not.toContain('vlan-filter');
   const e1000 = await imported(trunk.replace("<model type='virtio'/>", "<model type='e1000'/>"));
   expect(e1000.vm?.interfaces[0]?.properties).not.toHaveProperty('ctrl_vlan');
+});
+
+const withDriver = (attributes: string) => PLAIN.replace("type='raw'", `$& ${attributes}`);
+
+test.each([
+  ['', true],
+  ["discard='ignore'", true],
+  ["discard='unmap'", undefined],
+])('an imported disk with <driver %s> ignores discards: %s', async (attributes, expected) => {
+  const text = withDriver(attributes);
+  expect(machineOf((await imported(text)).output).disks[0]?.ignores_discards).toBe(expected);
+  expect(inVersion2(text).vm?.disks[0]).not.toHaveProperty('ignores_discards');
+  expect(visible(inVersion2(text)).includes('discard')).toBe(attributes.includes('ignore'));
 });

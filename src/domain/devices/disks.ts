@@ -13,6 +13,7 @@ import {
   readFormat,
   readMediumSource,
 } from './disk-backend.js';
+import { readDiscard } from './disk-driver.js';
 import {
   driveAddressProperties,
   driveNumber,
@@ -120,7 +121,8 @@ function withBootOrder(drives: readonly Drive[], bootDevices: readonly BootDevic
   );
 }
 
-function readDisk({ element, name, address, boot_order }: Drive, { isQ35, uuid }: Platform): Unplaced<Disk> {
+function readDisk({ element, name, address, boot_order }: Drive, platform: Platform): Unplaced<Disk> {
+  const { isQ35, uuid } = platform;
   const isUsb = busOf(element.child('target')) === 'usb';
   const identity = readDriveIdentity(element, address);
   const readOnly = element.child('readonly');
@@ -142,6 +144,7 @@ function readDisk({ element, name, address, boot_order }: Drive, { isQ35, uuid }
       ...readIoLimits(element),
       read_only: readOnly !== undefined,
       ...readErrorPolicy(element),
+      ...readDiscard(element, platform),
       serial: identity.serial,
       boot_order,
       ...(address && { bus: address.type }),

@@ -36,7 +36,11 @@ export const ADAPTED = {
   },
   'disk-tuning': {
     paths: 'devices/disk/driver/* devices/disk/source/{reconnect,timeout,readahead}',
-    effect: 'ignored: the engine controls caching and queues, and passes discards on',
+    effect: 'ignored: the engine controls caching and queues',
+  },
+  discard: {
+    xml: "`discard='ignore'`, before hardware version 3",
+    effect: "ignored: the guest's discards reach the storage, and can make a preallocated image sparse",
   },
   'error-policy': {
     xml: "`error_policy='ignore'`",

@@ -87,7 +87,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
   {
     xml: '`<disk>`',
     details:
-      'Up to 16 raw or qcow2 disks on virtio, virtio-scsi, SATA or IDE, or read-only on USB. The source is a file, a block device, an NBD export, or an [RBD image or iSCSI unit](storage.md#iscsi-and-ceph-rbd) with `<auth>`. [LUKS](storage.md#encrypted-disks) `<encryption>`. `<readonly>`, `<serial>`, `<wwn>`, `<vendor>`, `<product>` and `<blockio>`. `error_policy` and `rerror_policy`; see [Storage failures](storage.md#storage-failures).',
+      'Up to 16 raw or qcow2 disks on virtio, virtio-scsi, SATA or IDE, or read-only on USB. The source is a file, a block device, an NBD export, or an [RBD image or iSCSI unit](storage.md#iscsi-and-ceph-rbd) with `<auth>`. [LUKS](storage.md#encrypted-disks) `<encryption>`. `<readonly>`, `<serial>`, `<wwn>`, `<vendor>`, `<product>` and `<blockio>`. [`discard`](storage.md#discards). `error_policy` and `rerror_policy`; see [Storage failures](storage.md#storage-failures).',
   },
   {
     xml: "`<disk device='cdrom'>`",
