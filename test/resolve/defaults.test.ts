@@ -42,3 +42,14 @@ test.each([
   expect(inVersion2(text).vm?.disks[0]).not.toHaveProperty('ignores_discards');
   expect(visible(inVersion2(text)).includes('discard')).toBe(attributes.includes('ignore'));
 });
+
+test.each([
+  ['writethrough', 'off'],
+  ['directsync', 'off'],
+  ['none', undefined],
+])("an imported disk with cache='%s' has write-cache=%s", async (mode, expected) => {
+  const text = domain('disk-writethrough').replace("'writethrough'", `'${mode}'`);
+  expect((await imported(text)).vm?.disks[0]?.properties?.['write-cache']).toBe(expected);
+  expect(inVersion2(text).vm?.disks[0]?.properties?.['write-cache']).toBeUndefined();
+  expect(visible(inVersion2(text)).includes('write-cache')).toBe(expected === 'off');
+});

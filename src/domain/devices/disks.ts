@@ -13,7 +13,7 @@ import {
   readFormat,
   readMediumSource,
 } from './disk-backend.js';
-import { readDiscard } from './disk-driver.js';
+import { readDiscard, readWriteCache } from './disk-driver.js';
 import {
   driveAddressProperties,
   driveNumber,
@@ -132,6 +132,7 @@ function readDisk({ element, name, address, boot_order }: Drive, platform: Platf
     ...(address && driveAddressProperties(address, isQ35)),
     ...(isUsb && usbDriveProperties(element, name)),
     ...identity.properties,
+    ...readWriteCache(element, platform),
   };
   return {
     pci:

@@ -38,6 +38,10 @@ export const ADAPTED = {
     paths: 'devices/disk/driver/* devices/disk/source/{reconnect,timeout,readahead}',
     effect: 'ignored: the engine controls caching and queues',
   },
+  'write-cache': {
+    xml: "`cache='writethrough'` and `cache='directsync'`, before hardware version 3",
+    effect: 'ignored: the disk has a write cache, so a write is durable only after the guest has flushed it',
+  },
   discard: {
     xml: "`discard='ignore'`, before hardware version 3",
     effect: "ignored: the guest's discards reach the storage, and can make a preallocated image sparse",
