@@ -1,6 +1,7 @@
 // Import keeps what a guest relies on under libvirt. The expected values are those of `virsh domxml-to-native` (libvirt 9.0).
 import { expect, test } from 'vitest';
 import type { Finding } from '../../src/domain/finding.js';
+import type { DomainReport } from '../../src/domain/read-domain.js';
 import { rankNotices } from '../../src/domain/support/minor.js';
 import { fixture, inspect } from '../domain/domains.js';
 import { machineOf } from '../domain/spec-of.js';
@@ -52,4 +53,26 @@ test.each([
   expect((await imported(text)).vm?.disks[0]?.properties?.['write-cache']).toBe(expected);
   expect(inVersion2(text).vm?.disks[0]?.properties?.['write-cache']).toBeUndefined();
   expect(visible(inVersion2(text)).includes('write-cache')).toBe(expected === 'off');
+});
+
+test.each([
+  ['no <console>', ''],
+  ['the <console> of a dump', "<console type='pty'><target type='serial' port='1'/></console>"],
+  ['a plain <console>', "<console type='pty'/>"],
+])('COM2 is the console of an imported domain with %s', async (_, console) => {
+  const text = domain('serial-com2').replace('</serial>', `$&${console}`);
+  const ports = ({ vm }: DomainReport) => vm?.devices.filter(({ driver }) => driver === 'isa-serial');
+  const [before, after] = [inVersion2(text), await imported(text)];
+  expect(ports(after)).toEqual([{ driver: 'isa-serial', properties: { index: '1' } }]);
+  expect(visible(after)).not.toContain('extra-console');
+  expect(ports(before)).toEqual([]);
+  expect(visible(before)).toContain('serial-port');
+});
+
+test('COM1 stays the console of a domain that also has COM2', async () => {
+  const report = await imported(
+    domain('serial-com2').replace('</serial>', "$&<serial type='pty'><target port='0'/></serial>"),
+  );
+  expect(report.vm?.devices.map(({ driver }) => driver)).not.toContain('isa-serial');
+  expect(visible(report)).toContain('extra-console');
 });

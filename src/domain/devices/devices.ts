@@ -129,7 +129,7 @@ export function readDevices(
         ...layout.devices,
         ...withoutBackend,
         ...usb.devices,
-        ...(guestConsole.isVirtio ? [CONSOLE_DEVICE] : []),
+        ...(guestConsole.isVirtio ? [CONSOLE_DEVICE] : guestConsole.isaDevices),
       ],
       options: watchdogs.options,
       cpuFlags: panic.cpuFlags,

@@ -257,6 +257,10 @@ export const ADAPTED = {
     xml: 'Further serial ports, virtio consoles',
     effect: 'omitted: the guest has only one console',
   },
+  'serial-port': {
+    xml: 'A first serial port other than COM1, before hardware version 3',
+    effect: 'omitted: the guest lacks this port; to make it the console, select hardware version 3',
+  },
   'virtio-console': {
     xml: 'A virtio console in a domain without a serial port, in hardware version 1',
     effect: 'omitted: the guest has COM1 instead of hvc0; kemari import adds the virtio console',

@@ -107,7 +107,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
   {
     xml: '`<serial>`, `<console>`',
     details:
-      "The first ISA serial port, or else the first virtio console, for `kemari console`. Its log goes to the path of `type='file'` or `<log>`, or else to `/var/log/kemari/RESOURCE.console`.",
+      "COM1, or else the first ISA serial port, or else the first virtio console, for `kemari console`. Its log goes to the path of `type='file'` or `<log>`, or else to `/var/log/kemari/RESOURCE.console`.",
   },
   {
     xml: "`<channel type='unix'>`",
