@@ -85,7 +85,7 @@ export function readRoot(
     readFeatures(domain, platform, firmware.isSecure),
     clock,
     lifecycle,
-    { options: [...readBootOptions(os), ...readSmbios(domain, os)] },
+    { options: [...readBootOptions(os, platform), ...readSmbios(domain, os)] },
   ]);
   const machine = {
     name: name ?? '',

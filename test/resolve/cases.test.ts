@@ -144,7 +144,7 @@ test('--drop removes a display password', async () => {
 });
 
 test('a stray attribute leaves the clock at UTC', async () => {
-  expect((await imported('clock-stray-attribute')).vm?.options).toEqual([]);
+  expect((await imported('clock-stray-attribute')).vm?.options.map(({ name }) => name)).not.toContain('rtc');
 });
 
 test('a guest of another architecture is left unchanged', async () => {

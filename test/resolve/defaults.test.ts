@@ -76,3 +76,8 @@ test('COM1 stays the console of a domain that also has COM2', async () => {
   expect(report.vm?.devices.map(({ driver }) => driver)).not.toContain('isa-serial');
   expect(visible(report)).toContain('extra-console');
 });
+
+test('an imported guest boots only from the drives in its boot order', async () => {
+  expect((await imported(PLAIN)).vm?.options).toEqual([{ name: 'boot', properties: { strict: 'on' } }]);
+  expect(inVersion2(PLAIN).vm?.options).toEqual([]);
+});

@@ -1,4 +1,5 @@
 import type { ElementReader } from '../element-reader.js';
+import type { Platform } from '../platform.js';
 import { matching, numberAttribute, pathText, properties, qemuName, singleLine, YES_NO } from '../values.js';
 import type { QemuOption, Vm } from '../vm.js';
 
@@ -51,11 +52,13 @@ export function readBootDevices(os: ElementReader | undefined): BootDevice[] {
   });
 }
 
-export function readBootOptions(os: ElementReader | undefined): QemuOption[] {
+export function readBootOptions(os: ElementReader | undefined, { hardwareVersion }: Platform): QemuOption[] {
   const menu = os?.child('bootmenu');
   const timeout = numberAttribute(menu, 'timeout', [0, TIMEOUT_MAX_MS]);
   const bios = os?.child('bios');
   const boot = properties({
+    // Otherwise the firmware goes on to drives outside the boot order, such as an installation CD.
+    ...(hardwareVersion >= 3 && { strict: 'on' }),
     ...(menu?.choice('enable', YES_NO) === 'yes' && { menu: 'on', 'splash-time': timeout }),
     // -1 means no reboot, which is QEMU's default.
     ...(bios?.attribute('rebootTimeout') !== '-1' && {
