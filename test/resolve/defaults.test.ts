@@ -5,7 +5,7 @@ import type { DomainReport } from '../../src/domain/read-domain.js';
 import { rankNotices } from '../../src/domain/support/minor.js';
 import { fixture, inspect } from '../domain/domains.js';
 import { machineOf } from '../domain/spec-of.js';
-import { atImport, hostWithoutQemu } from './fixture.js';
+import { atImport, hostWithoutQemu, textOf } from './fixture.js';
 
 const domain = (name: string) => fixture(`defaults/${name}.xml`);
 const PLAIN = domain('disk-no-discard');
@@ -80,4 +80,33 @@ test('COM1 stays the console of a domain that also has COM2', async () => {
 test('an imported guest boots only from the drives in its boot order', async () => {
   expect((await imported(PLAIN)).vm?.options).toEqual([{ name: 'boot', properties: { strict: 'on' } }]);
   expect(inVersion2(PLAIN).vm?.options).toEqual([]);
+});
+
+const withModel = (name: string) => domain('nic-virtio-net').replace("'virtio-net'", `'${name}'`);
+
+test.each([
+  ['virtio-net', { model: 'virtio' }],
+  ['virtio-net-pci', { model: 'virtio' }],
+  ['virtio-net-pci-transitional', { model: 'virtio', virtio: 'transitional' }],
+  ['virtio-net-pci-non-transitional', { model: 'virtio', virtio: 'modern' }],
+  ['e1000-82540em', { model: 'e1000' }],
+  ['pcnet', { model: 'pcnet' }],
+])('an imported interface of the model %s is at 01:00.0', async (name, expected) => {
+  const { vm } = await imported(withModel(name));
+  expect(vm?.interfaces).toMatchObject([{ ...expected, properties: { bus: 'pci.1', addr: '0x0' } }]);
+});
+
+test('a pcnet interface keeps its address in hardware version 2', () => {
+  expect(inVersion2(withModel('pcnet')).vm?.interfaces).toMatchObject([
+    { properties: { bus: 'pci.2', addr: '0x1' } },
+  ]);
+});
+
+test.each([
+  ['ne2k_pci', '01:00.0'],
+  ['vmxnet3', '02:01.0'],
+])("import gives the refused model %s libvirt's address %s", async (name, address) => {
+  const { refusals, changes } = await imported(withModel(name));
+  expect(refusals).toMatchObject([{ feature: 'nic-model' }]);
+  expect(textOf(changes)).toContain(`interface at ${address}`);
 });

@@ -1,6 +1,6 @@
 import type { ElementReader } from '../element-reader.js';
 import { bridgeAdvice } from '../network-name.js';
-import { readPciDevice, readVirtioDevice, VIRTIO_MODELS, type PciDevice } from '../pci/device.js';
+import { readPciDevice, VIRTIO_MODELS, type PciDevice } from '../pci/device.js';
 import type { Unplaced } from '../pci/layout.js';
 import type { Platform } from '../platform.js';
 import { MACVTAP_MODES, type Port } from '../port.js';
@@ -12,6 +12,18 @@ import { readPort } from './port.js';
 const INTERFACES_MAX = 8;
 const MTU_RANGE = [68, 65_521] as const;
 const MAC_EXAMPLE = '52:54:00:6b:00:01';
+
+/** libvirt passes a model that it does not know to QEMU, which has these names for the supported devices. */
+const QEMU_NAMES = new Map([
+  ['virtio-net', 'virtio'],
+  ['virtio-net-pci', 'virtio'],
+  ['virtio-net-pci-transitional', 'virtio-transitional'],
+  ['virtio-net-pci-non-transitional', 'virtio-non-transitional'],
+  ['e1000-82540em', 'e1000'],
+]);
+/** The models that libvirt knows as conventional PCI devices. It gives any other model a PCI Express slot. */
+const CONVENTIONAL_MODELS =
+  /^(virtio-transitional|e1000|rtl8139|netfront|vlance|vmxnet[23]?|am79c97(0a|3)|8254(0em|5em|3gc))$/;
 
 /** IFNAMSIZ is 16 bytes including the terminator. */
 function interfaceName(element: ElementReader, name: string | undefined): string | undefined {
@@ -68,16 +80,22 @@ function readTap(target: ElementReader | undefined): string | undefined {
   return /^(vnet|macvtap)\d+$/.test(name ?? '') ? undefined : name;
 }
 
-function readModel(element: ElementReader): { model: NetworkInterface['model']; pci: PciDevice } {
+function readModel(
+  element: ElementReader,
+  { hardwareVersion }: Platform,
+): { model: NetworkInterface['model']; pci: PciDevice } {
   const child = element.child('model');
   // rtl8139 is libvirt's default.
-  const name = child?.required('type', 'virtio')?.toLowerCase() ?? 'rtl8139';
+  const given = child?.required('type', 'virtio')?.toLowerCase() ?? 'rtl8139';
+  const name = QEMU_NAMES.get(given) ?? given;
+  const isConventional = CONVENTIONAL_MODELS.test(given) || (given === 'pcnet' && hardwareVersion < 3);
   const virtio = VIRTIO_MODELS.find((one) => one === name);
-  if (virtio) return { model: 'virtio', pci: readVirtioDevice(element, virtio) };
+  const isExpress = !isConventional || (!virtio && element.attribute('type') === 'hostdev');
+  const pci = readPciDevice(element, isExpress ? 'express' : 'conventional');
+  if (virtio) return { model: 'virtio', pci: { ...pci, virtio } };
   const model = NIC_MODELS.find((one) => one === name);
   if (!model) child?.refuse('nic-model', ['type']);
-  const isExpress = name === 'e1000e' || name === 'igb' || element.attribute('type') === 'hostdev';
-  return { model: model ?? 'e1000', pci: readPciDevice(element, isExpress ? 'express' : 'conventional') };
+  return { model: model ?? 'e1000', pci };
 }
 
 /** QEMU 7.2 empties the VLAN filter of a virtio interface when it loads a checkpoint. Without the filter, all VLANs pass. */
@@ -96,7 +114,7 @@ function readInterface(
   index: number,
   platform: Platform,
 ): Unplaced<NetworkInterface> {
-  const { model, pci } = readModel(element);
+  const { model, pci } = readModel(element, platform);
   // The other contents of <driver> only tune the host.
   const driver = element.child('driver');
   if (Number(driver?.attribute('queues') ?? 1) > 1) driver?.adapt('nic-queues', ['queues']);

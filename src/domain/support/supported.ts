@@ -96,7 +96,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
   },
   {
     xml: '`<interface>`',
-    details: `1 to 8 interfaces on Linux bridges, Open vSwitch bridges or macvtap devices. Models: ${list(NIC_MODELS)}. [VLANs, isolation, filters, rate limits and offloads](networking.md#guest-interfaces). \`<mtu>\` and \`<acpi index>\`. \`<target dev>\` names the TAP device.`,
+    details: `1 to 8 interfaces on Linux bridges, Open vSwitch bridges or macvtap devices. Models: ${list(NIC_MODELS)}, and QEMU's names for them, such as \`virtio-net\`. [VLANs, isolation, filters, rate limits and offloads](networking.md#guest-interfaces). \`<mtu>\` and \`<acpi index>\`. \`<target dev>\` names the TAP device.`,
   },
   {
     xml: '`<controller>`, `<address>`',
