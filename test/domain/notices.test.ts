@@ -52,7 +52,7 @@ test.each([
     { cpu: PLAIN_CPU },
   ],
   [
-    'host-cpu-detail',
+    'invariant-tsc',
     inDomain("<cpu mode='host-passthrough' migratable='off'><feature name='invtsc'/></cpu>"),
     { cpu: 'host,svm=off,vmx=off' },
   ],

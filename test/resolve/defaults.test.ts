@@ -110,3 +110,18 @@ test.each([
   expect(refusals).toMatchObject([{ feature: 'nic-model' }]);
   expect(textOf(changes)).toContain(`interface at ${address}`);
 });
+
+test.each([
+  ['invariant-tsc', domain('cpu-invtsc')],
+  ['invariant-tsc', PLAIN.replace(/<cpu [^]*<\/cpu>/, "<cpu mode='host-passthrough' migratable='off'/>")],
+  ['geometry', PLAIN.replace('</disk>', "<geometry cyls='1024' heads='255' secs='63'/>$&")],
+  [
+    'open-tray',
+    PLAIN.replace(
+      '</disk>',
+      "$&<disk device='cdrom'><source file='/a.iso'/><target dev='sda' bus='sata' tray='open'/></disk>",
+    ),
+  ],
+])('the notice %s is not minor (%#)', (feature, text) => {
+  expect(visible(inspect(text))).toContain(feature);
+});

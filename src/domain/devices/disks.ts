@@ -175,6 +175,8 @@ function readCdrom({ element, name, address, boot_order }: Drive, { isQ35 }: Pla
   // A CD-ROM is always read-only, so sharing it is safe.
   for (const flag of ['readonly', 'shareable']) element.child(flag);
   const medium = readMedium(element);
+  const target = element.child('target');
+  if (medium !== undefined && target?.attribute('tray') === 'open') target.adapt('open-tray', ['tray']);
   const format = isEmptyDrive(element) ? 'raw' : readFormat(element);
   const { serial, properties: identity } = readDriveIdentity(element, address);
   if (address)

@@ -22,7 +22,7 @@ function readFeature(feature: ElementReader, { isBasic }: Platform): string[] {
   if (policy === 'disable' || policy === 'forbid') return [`${name}=off`];
   if (NESTING.includes(name)) feature.adapt('nested-virtualization', ['name']);
   else if (policy === 'optional') feature.adapt('host-cpu-detail', ['name', 'policy']);
-  else if (name === 'invtsc' && !isBasic) feature.adapt('host-cpu-detail', ['name']);
+  else if (name === 'invtsc' && !isBasic) feature.adapt('invariant-tsc', ['name']);
   else return [`${name}=on`];
   return [];
 }
@@ -57,7 +57,7 @@ function readModel(cpu: ElementReader | undefined): string[] {
   if (mode === 'host-model' || mode === 'maximum') cpu?.refuse('host-model', ['mode']);
   if (cpu?.choice('match', ['exact', 'strict', 'minimum']) === 'minimum')
     cpu.adapt('host-cpu-detail', ['match']);
-  if (cpu?.choice('migratable', ON_OFF) === 'off') cpu.adapt('host-cpu-detail', ['migratable']);
+  if (cpu?.choice('migratable', ON_OFF) === 'off') cpu.adapt('invariant-tsc', ['migratable']);
   cpu?.choice('check', ['none', 'partial', 'full']);
   const model = cpu?.child('model');
   if (mode !== undefined && mode !== 'custom') {

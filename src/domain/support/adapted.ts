@@ -60,8 +60,17 @@ export const ADAPTED = {
     effect:
       'is on DRBD, but both nodes must open the disk at once; move it as "From DRBD" in docs/migrating.md describes',
   },
+  geometry: {
+    paths: 'devices/disk/geometry',
+    effect:
+      'ignored: the disk has 16 heads and 63 sectors per track, so a boot loader that uses CHS addresses can fail',
+  },
+  'open-tray': {
+    xml: "`tray='open'` of a drive with a medium",
+    effect: 'ignored: the guest can read the medium and boot from it; to prevent that, remove <source>',
+  },
   'drive-detail': {
-    paths: 'devices/disk/geometry devices/disk/target/{@tray,@removable,@dpofua}',
+    paths: 'devices/disk/target/{@tray,@removable,@dpofua}',
     effect: 'ignored: the drive uses its default',
   },
   'startup-policy': {
@@ -97,9 +106,14 @@ export const ADAPTED = {
     effect: 'disabled: the pages of the synthetic interrupt controller are not replicated',
   },
   'host-cpu-detail': {
-    xml: "`migratable='off'`, `match='minimum'`, `policy='optional'`, `invtsc`, `<maxphysaddr mode='passthrough'>`",
+    xml: "`match='minimum'`, `policy='optional'`, `<maxphysaddr mode='passthrough'>`",
     paths: 'cpu/cache',
     effect: "ignored: the guest's CPU must be the same on both nodes",
+  },
+  'invariant-tsc': {
+    xml: "The CPU feature `invtsc`; `migratable='off'`",
+    effect:
+      'ignored: a failover can disturb the TSC, so the guest does not see it as invariant, and may choose a slower clock source',
   },
   'no-acpi': {
     xml: 'No `<acpi/>` in `<features>`',
