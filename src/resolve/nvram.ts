@@ -3,7 +3,7 @@ import { attributeAt, find, type Element } from '../common/xml.js';
 import type { HostProbes } from '../host/probes.js';
 import type { Resolver } from './resolution.js';
 
-/** A plain <loader> without <nvram> runs without a variable store. */
+/** A plain <loader> without <nvram> runs without a variable store, unless import adds one. */
 export function usesNvram(domain: Element): boolean {
   if (
     attributeAt(domain, 'os/loader', 'stateless') === 'yes' ||
@@ -41,6 +41,20 @@ async function templateOf(loader: string, host: HostProbes): Promise<string | un
     if ((await nvramSize(path, host)) !== undefined) return path;
   return undefined;
 }
+
+/** libvirt gives each read-only flash loader a variable store. Only import adds it, because it changes the hardware. */
+export const addImpliedNvram: Resolver = async (domain, _result, host) => {
+  const [os, loader] = [find(domain, 'os'), find(domain, 'os/loader')];
+  if (!os || !loader || loader.text === '' || find(os, 'nvram')) return;
+  const { type, readonly, stateless } = Object.fromEntries(loader.attributes);
+  if (type !== 'pflash' || readonly !== 'yes' || stateless === 'yes') return;
+  // libvirt cannot start an installed loader that has neither variables nor a template.
+  const hasNoStore =
+    (await host.flashSize(loader.text)) !== undefined &&
+    (await templateOf(loader.text, host)) === undefined &&
+    (await nvramSize(nvramPathOf(domain), host)) === undefined;
+  if (!hasNoStore) os.addChild('nvram', 'loader');
+};
 
 /** Fills in the path and the template of the variable store, and checks that existing variables fit the loader. */
 export const resolveNvram: Resolver = async (domain, result, host) => {

@@ -21,7 +21,7 @@ import {
   warnOfJoins,
   type BridgeOption,
 } from './network.js';
-import { reportMissingNvram, resolveNvram } from './nvram.js';
+import { addImpliedNvram, reportMissingNvram, resolveNvram } from './nvram.js';
 import { Resolution, type Resolver } from './resolution.js';
 import { resolveVolumes } from './volume.js';
 import { removeEmptyMacAddresses, resolveXenEmulator } from './xen.js';
@@ -36,7 +36,14 @@ interface Resolvers {
 }
 
 const FOR_QEMU: Resolvers = {
-  atImport: [resolveEmulator, resolveMachine, replaceForeignLoader, resolveUuid, resolveMacAddresses],
+  atImport: [
+    resolveEmulator,
+    resolveMachine,
+    addImpliedNvram,
+    replaceForeignLoader,
+    resolveUuid,
+    resolveMacAddresses,
+  ],
   atStart: [resolveCpu, resolveHpet, selectFirmware, resolveNvram, resolveNetworks, resolveVolumes],
   afterImport: [reportMissingNvram, selectHardwareVersion, pinAddresses],
 };

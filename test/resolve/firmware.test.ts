@@ -111,9 +111,26 @@ test.each([
   expect((await atImport(withLoader('/srv/original.fd'), host)).vm?.firmware).toBe('/srv/original.fd');
 });
 
-test('a plain loader without <nvram> stays without a variable store', async () => {
-  const text = domain("<loader readonly='yes' type='pflash'>/fw/60-plain.code</loader>", '');
-  const { vm, changes } = await atImport(text, await hostWith(installed));
-  expect([vm?.firmware, vm?.nvram]).toEqual(['/fw/60-plain.code', undefined]);
-  expect(changes).toMatchObject([{ text: expect.stringContaining('wrote the PCI addresses') as string }]);
+const withoutNvram = (path: string, attributes = '') =>
+  domainText('defaults/pflash-no-nvram').replace(/>[^<]*<\/loader>/, ` ${attributes}>${path}</loader>`);
+
+test.each([
+  ['an installed', '/fw/60-plain.code', '60-plain'],
+  ["another distribution's", '/usr/share/edk2/ovmf/OVMF_CODE.fd', '60-plain'],
+  ["another distribution's Secure Boot", '/usr/share/edk2/ovmf/OVMF_CODE.secboot.fd', '40-enrolled'],
+])("import gives %s loader libvirt's variable store", async (_, path, name) => {
+  expect((await atImport(withoutNvram(path), await hostWith(installed))).vm).toMatchObject({
+    firmware: `/fw/${name}.code`,
+    nvram: { path: '/var/lib/libvirt/qemu/nvram/elder_VARS.fd', template: `/fw/${name}.vars` },
+  });
+});
+
+test('a loader gets no variable store at a start, if it is stateless, or if it has no template', async () => {
+  const host = await hostWith({ ...installed, '/srv/own.fd': 'code' });
+  for (const { vm } of [
+    await atStart(withoutNvram('/fw/60-plain.code'), host),
+    await atImport(withoutNvram('/fw/60-plain.code', "stateless='yes'"), host),
+    await atImport(withoutNvram('/srv/own.fd'), host),
+  ])
+    expect(vm).toMatchObject({ nvram: undefined });
 });
