@@ -45,18 +45,28 @@ function supports({ machines }: Firmware, machine: string): boolean {
   );
 }
 
+function hasFeatures(build: Firmware, features: Features): boolean {
+  return features.every(([name, on]) => build.features.includes(name) === on);
+}
+
+function explainMismatch(installed: readonly Firmware[], machine: string, features: Features): string {
+  const wanted = features.map(([name, on]) => `${name}=${on ? 'yes' : 'no'}`);
+  const q35 = machine.replace('i440fx', 'q35');
+  if (installed.some((build) => supports(build, q35) && hasFeatures(build, features))) {
+    const kind = wanted.length === 0 ? '' : ` with ${quote(wanted.join(', '))}`;
+    return `the installed UEFI firmware${kind} needs q35; write machine='${quote(q35)}' in <type>, or name another firmware in <loader>`;
+  }
+  const remedy = installed.length === 0 ? 'install the ovmf package' : 'ask for other features in <os>,';
+  return `no installed UEFI firmware matches ${quote([machine, ...wanted].join(', '))}; ${remedy} or name the firmware in <loader>`;
+}
+
 /** @returns the first suitable build, or the reason why there is none. */
 async function select(domain: Element, features: Features, host: HostProbes): Promise<Firmware | string> {
   const machine = machineOf(domain);
-  const builds = (await host.firmware()).filter(
-    (build) =>
-      supports(build, machine) && features.every(([name, on]) => build.features.includes(name) === on),
-  );
+  const installed = await host.firmware();
+  const builds = installed.filter((build) => supports(build, machine) && hasFeatures(build, features));
   const [preferred] = builds;
-  if (!preferred) {
-    const wanted = [machine, ...features.map(([name, on]) => `${name}=${on ? 'yes' : 'no'}`)].join(', ');
-    return `no installed UEFI firmware matches ${quote(wanted)}; install the ovmf package or name the firmware in <loader>`;
-  }
+  if (!preferred) return explainMismatch(installed, machine, features);
   // OVMF locates its variables by a fixed flash layout, so a store of another size is unusable.
   for (const path of [nvramPathOf(domain), attributeAt(domain, 'os/nvram', 'template')]) {
     const bytes = usesNvram(domain) ? await nvramSize(path, host) : undefined;

@@ -69,6 +69,20 @@ test('a host without firmware gives one refusal that names the package', async (
   expect(textOf(refusals)).toMatch(/^no installed UEFI firmware .*ovmf package.*$/);
 });
 
+test('Secure Boot on i440FX is refused with a machine type that works', async () => {
+  const [text, host] = [domainText('defaults/advice-secure-boot-i440fx'), await hostWith(installed)];
+  expect(textOf((await atStart(text, host)).refusals)).toMatch(
+    /^the installed .* needs q35; write machine='pc-q35-7.2'/,
+  );
+  expect((await atStart(text.replace('pc-i440fx-7.2', 'pc-q35-7.2'), host)).refusals).toEqual([]);
+});
+
+test('a host with other firmware is not advised to install the package', async () => {
+  const host = await hostWith(build('40-enrolled', LARGE, ['secure-boot']));
+  const { refusals } = await atStart(domain(without('secure-boot')), host);
+  expect(textOf(refusals)).toMatch(/^no installed UEFI firmware .*; ask for other features/);
+});
+
 test('existing variables select the build of their size', async () => {
   const host = await hostWith({
     ...installed,
