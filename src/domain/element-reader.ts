@@ -151,6 +151,24 @@ export class ElementReader {
     });
   }
 
+  /**
+   * Refuses the element. If `read` would refuse a part of it anyway, the message names that problem instead of the
+   * feature's remedy, which would not be enough.
+   */
+  refuseUnread(feature: RefusedFeature, read: (element: ElementReader) => void): void {
+    const findings: Findings = { refusals: [], notices: [], assignments: [] };
+    const copy = new ElementReader(this.#element, findings, this.#path);
+    read(copy);
+    copy.finish();
+    const [first] = findings.refusals;
+    const reason = first && `in line ${first.line}, ${first.text}; or remove the whole element`;
+    const drop = (): void => {
+      this.#element.remove();
+    };
+    this.#refuse(feature, `${this.#tag()} is not supported`, drop, reason);
+    this.skipRest();
+  }
+
   /** Refuses the element because it lacks something. */
   refuseMissing(feature: RefusedFeature, missing: string): void {
     this.#refuse(feature, `${this.#tag()} lacks ${missing}`);
@@ -202,11 +220,11 @@ export class ElementReader {
     for (const [feature, names] of adapted) this.adapt(feature, names);
   }
 
-  #refuse(feature: RefusedFeature, problem: string, drop?: () => void): void {
+  #refuse(feature: RefusedFeature, problem: string, drop?: () => void, reason?: string): void {
     const { consequence, remedy } = REFUSED[feature];
     const isDroppable = drop !== undefined && DROPPABLE.includes(feature);
     const option = isDroppable ? ` (kemari import --drop ${feature})` : '';
-    const text = bounded(`${problem}: ${consequence}; ${remedy}${option}`);
+    const text = bounded(`${problem}: ${reason ?? `${consequence}; ${remedy}`}${option}`);
     this.#findings.refusals.push({ line: this.line, text, feature, ...(isDroppable && { drop }) });
   }
 

@@ -72,8 +72,10 @@ export function readRoot(
   const name = readName(domain);
   const os = domain.requiredChild('os', "<os> with <type arch='x86_64' machine='pc-q35-7.2'>hvm</type>");
   const devices = domain.requiredChild('devices', '<devices> with an <interface>');
-  // If it stays unread, the support table refuses it.
   const commandLine = allowsCommandLine ? domain.child('qemu:commandline') : undefined;
+  if (!allowsCommandLine)
+    for (const element of domain.children('qemu:commandline'))
+      element.refuseUnread('qemu-commandline', readQemuArguments);
 
   checkHardwareVersion(domain);
   const hardware = devices && readDevices(devices, platform, os);

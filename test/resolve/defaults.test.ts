@@ -125,3 +125,15 @@ test.each([
 ])('the notice %s is not minor (%#)', (feature, text) => {
   expect(visible(inspect(text))).toContain(feature);
 });
+
+test('the permission for QEMU arguments is offered only if it is enough', async () => {
+  const text = domain('advice-qemu-argument');
+  const refusals = textOf(inspect(text).refusals);
+  expect(refusals).toMatch(/^.*-overcommit is not allowed.*--drop qemu-commandline\)$/);
+  expect(refusals).not.toContain('allow_qemu_commandline');
+  expect((await atImport(text, await hostWithoutQemu(), { drop: ['qemu-commandline'] })).refusals).toEqual(
+    [],
+  );
+  const allowed = text.replace('-overcommit', '-device').replace('cpu-pm=on', 'pvpanic');
+  expect(textOf(inspect(allowed).refusals)).toContain('set allow_qemu_commandline=true');
+});
