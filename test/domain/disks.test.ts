@@ -64,7 +64,6 @@ test('a guest with a disk needs no kernel, and boots from the first one or from 
 test('an unusable boot configuration is refused', () => {
   expect(refusalsOf(kernelless)).toEqual([
     '<os> lacks <kernel>: add <kernel>FILE</kernel>, or a <disk> that the guest boots from',
-    '<os> lacks <initrd>: add <initrd>FILE</initrd>, or a <disk> that the guest boots from',
   ]);
   expect(refusalsOf(withDevices(disk('vda')).replace(/ *<kernel>.*\n/, ''))).toEqual([
     '<initrd> needs a <kernel>: add one, or remove <initrd>',

@@ -137,3 +137,11 @@ test('the permission for QEMU arguments is offered only if it is enough', async 
   const allowed = text.replace('-overcommit', '-device').replace('cpu-pm=on', 'pvpanic');
   expect(textOf(inspect(allowed).refusals)).toContain('set allow_qemu_commandline=true');
 });
+
+test('a kernel needs neither an initrd nor a disk', () => {
+  const text = PLAIN.replace(/<disk [^]*<\/disk>/, '').replace(
+    "<boot dev='hd'/>",
+    '<kernel>/boot/memtest86+x64.bin</kernel>',
+  );
+  expect(inspect(text).vm).toMatchObject({ kernel: '/boot/memtest86+x64.bin', initrd: undefined, disks: [] });
+});

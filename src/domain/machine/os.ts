@@ -28,11 +28,10 @@ export function readKernel(
   os: ElementReader | undefined,
   hasDrive: boolean,
 ): Pick<Vm, 'kernel' | 'initrd' | 'cmdline'> {
-  const [kernel, initrd] = ['kernel', 'initrd'].map((name) =>
-    hasDrive
-      ? os?.child(name)
-      : os?.requiredChild(name, `<${name}>FILE</${name}>, or a <disk> that the guest boots from`),
-  );
+  const kernel = hasDrive
+    ? os?.child('kernel')
+    : os?.requiredChild('kernel', '<kernel>FILE</kernel>, or a <disk> that the guest boots from');
+  const initrd = os?.child('initrd');
   const cmdline = os?.child('cmdline');
   if (!kernel && hasDrive) initrd?.invalid('needs a <kernel>: add one, or remove <initrd>');
   if (!kernel) cmdline?.omit('no-effect');

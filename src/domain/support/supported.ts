@@ -40,7 +40,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
   },
   {
     xml: '`<kernel>`, `<initrd>`, `<cmdline>`',
-    details: 'Direct kernel boot. A domain without a drive needs a kernel and an initrd.',
+    details: 'Direct kernel boot. A domain without a drive needs a kernel.',
   },
   {
     xml: '`<boot>`, `<bootmenu>`, `<bios>`',
