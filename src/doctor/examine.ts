@@ -2,6 +2,7 @@ import { unavailability } from '../pacemaker/obstacles.js';
 import { examineFencing } from './examine-fencing.js';
 import { examineQuorum } from './examine-quorum.js';
 import { examineRace } from './examine-race.js';
+import { examineSchema } from './examine-schema.js';
 import { examineVm } from './examine-vm.js';
 import { examineWitness } from './examine-witness.js';
 import type { DoctorEvidence, Finding } from './finding.js';
@@ -14,6 +15,7 @@ export function examine(evidence: DoctorEvidence): readonly Finding[] {
     ...examineQuorum(evidence),
     ...examineRace(evidence),
     ...examineRecords(evidence),
+    ...examineSchema(evidence.settings),
     ...evidence.settings.vms.flatMap((vm) => examineVm(vm, evidence)),
     ...examineWitness(evidence),
   ];

@@ -33,6 +33,8 @@ export interface VmSettings {
 
 /** The CIB settings that affect a failover. */
 export interface ClusterSettings {
+  /** The CIB's validate-with. */
+  readonly schema: string | undefined;
   /** Cluster nodes, excluding remote nodes. */
   readonly nodes: readonly string[];
   readonly fencing: boolean;
@@ -70,6 +72,7 @@ export function readSettings(cib: Element): ClusterSettings {
   const defaults = section('op_defaults');
   const action_limit = Number(values.get('node-action-limit'));
   return {
+    schema: cib.attributes.get('validate-with'),
     nodes: descendants(cib, 'node').flatMap(({ attributes }) =>
       attributes.get('type') === 'remote' ? [] : (attributes.get('uname') ?? []),
     ),

@@ -118,6 +118,17 @@ function obsoleteOnFail({ path, operationDefault }: ResourceSettings): CibUpdate
   });
 }
 
+/** A schema before pacemaker-3.4 rejects on-fail=demote, and with it the whole update. The clone settings still fit. */
+async function addSettings(vm: ResourceSettings, update: CibUpdate): Promise<void> {
+  try {
+    await modifyCib(update);
+  } catch (error) {
+    const cloneOnly = settingsUpdate({ ...vm, operations: [] });
+    if (cloneOnly && cloneOnly.xml !== update.xml) await modifyCib(cloneOnly);
+    throw error;
+  }
+}
+
 /**
  * @param cib the CIB or its configuration section
  * @returns whether the CIB was changed
@@ -130,6 +141,6 @@ export async function completeSettings(cib: Element, resource: string): Promise<
   for (const xpath of pairs) await tool('cibadmin', ['--delete', '--xpath', xpath]);
   for (const { xpath, xml } of operations)
     await tool('cibadmin', ['--replace', '--xpath', xpath, '--xml-text', xml]);
-  if (update) await modifyCib(update);
+  if (update) await addSettings(vm, update);
   return update !== undefined || pairs.length + operations.length > 0;
 }

@@ -1,5 +1,8 @@
 // Adds the settings with the real cibadmin, and checks their effect with the real scheduler.
+import { execa } from 'execa';
 import { expect } from 'vitest';
+import { examineSchema } from '../../src/doctor/examine-schema.js';
+import { readSettings } from '../../src/doctor/settings.js';
 import { completeSettings, settingsUpdate } from '../../src/pacemaker/production-settings.js';
 import { readResourceSettings } from '../../src/pacemaker/resource-settings.js';
 import { modifyCib } from '../../src/pacemaker/tools.js';
@@ -31,6 +34,24 @@ test('the missing settings are added once, and Pacemaker schedules nothing for t
   });
   expect(await cib.actions()).toEqual([]);
   expect(await complete(cib)).toBe(false);
+});
+
+test("an old schema gets the clone settings, and on-fail after doctor's remedy", async () => {
+  const cib = await CibFile.protected();
+  await cib.edit((xml) =>
+    xml
+      .replace('pacemaker-3.9', 'pacemaker-3.2')
+      .replaceAll('"Promoted"', '"Master"')
+      .replaceAll('"Unpromoted"', '"Slave"'),
+  );
+  const findings = async () => examineSchema(readSettings(await cib.read()));
+  await expect(complete(cib)).rejects.toThrow();
+  expect(await settingsOf(cib)).toEqual({ meta: ['true', 'INFINITY', '1'], on_fail: [] });
+  expect(await findings()).toMatchObject([{ verdict: 'weak', remedy: 'pcs cluster cib-upgrade' }]);
+  await execa('pcs', ['-f', cib.path, 'cluster', 'cib-upgrade']);
+  expect(await complete(cib)).toBe(true);
+  expect((await settingsOf(cib)).on_fail).toHaveLength(2);
+  expect(await findings()).toEqual([]);
 });
 
 test("the operator's values stay, also those in the defaults", async () => {
