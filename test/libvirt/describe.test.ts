@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { attributeAt, find, parseXml } from '../../src/common/xml.js';
-import { matchesFilter, requireLocal } from '../../src/libvirt/domain.js';
+import { matchesFilter, requireLocal, type Domain } from '../../src/libvirt/domain.js';
 import { listChanges } from '../../src/libvirt/events.js';
 import { isSameHost, managedVm } from '../../src/libvirt/node/cluster-control.js';
 import { describeDomain } from '../../src/libvirt/node/describe.js';
@@ -24,7 +24,7 @@ test('the live XML has the running hardware, the VNC port and the TAP device', (
     '<vcpu>2</vcpu>',
     "machine='pc-i440fx-7.2'",
     "<target dev='kvm1'/>",
-    "<graphics type='vnc' port='5903' autoport='yes' listen='127.0.0.1'>",
+    "<graphics type='vnc' port='5903' autoport='yes' listen='127.0.0.1' passwd=''>",
   ])
     expect(DOMAIN.xml).toContain(part);
 });
@@ -49,7 +49,16 @@ test('a changed medium shows in both XMLs, until the file names another one', ()
 });
 
 test('no XML reveals a password', () => {
-  for (const { xml, inactive_xml } of [DOMAIN, OFF]) expect(xml + inactive_xml).not.toMatch(/secret|passwd/);
+  for (const { xml, inactive_xml } of [DOMAIN, OFF])
+    expect(xml + inactive_xml).not.toMatch(/secret|passwd='[^']/);
+});
+
+test('a dump closes a display that has a password, and no other', () => {
+  const passwordsOf = ({ xml, inactive_xml }: Domain) =>
+    [xml, inactive_xml].map((text) => attributeAt(parseXml(text), 'devices/graphics', 'passwd'));
+  for (const domain of [DOMAIN, OFF]) expect(passwordsOf(domain)).toEqual(['', '']);
+  const xml = XML.replace(" passwd='current-secret'", '');
+  expect(passwordsOf(domainWith({ xml }, { xml }))).toEqual([undefined, undefined]);
 });
 
 test('text stays text', () => {

@@ -244,7 +244,7 @@ export const ADAPTED = {
   'locked-display': {
     xml: 'An empty `passwd`; `passwdValidTo` without `passwd`',
     effect:
-      'nothing listens, because the password is empty or missing; set passwd, or dump the XML with virsh dumpxml --security-info',
+      'nothing listens, because the password is empty or missing; set passwd, or dump the XML from libvirtd with virsh dumpxml --security-info',
   },
   'loopback-only': {
     xml: '`<graphics>` that listens on all addresses, or on an address or network of the host',

@@ -90,12 +90,16 @@ function setDisplay(root: Element, { vnc }: LiveSettings): void {
   const hasFixedPort = written.some(({ attributes }) => attributes.get('autoport') === 'no');
   const autoport = hasFixedPort ? 'no' : 'yes';
   setAttributes(graphics, { type: 'vnc', port: vnc.port, autoport, listen: vnc.address });
+  if (written.some(({ attributes }) => attributes.has('passwd'))) graphics.setAttribute('passwd', '');
   setAttributes(graphics.addChild('listen'), { type: 'address', address: vnc.address });
 }
 
-/** The reader accepts no other secret. A `<secret>` element holds only a UUID or a usage name. */
+/**
+ * An empty password closes the display of a VM that is made from the dump, whereas a missing one would open it.
+ * The reader accepts no other secret. A `<secret>` element holds only a UUID or a usage name.
+ */
 function removeSecrets(element: Element): void {
-  element.removeAttribute('passwd');
+  if (element.attributes.has('passwd')) element.setAttribute('passwd', '');
   for (const child of element.children) {
     if (child.name === 'cookies') child.remove();
     else removeSecrets(child);
