@@ -2,6 +2,7 @@ import { availableParallelism } from 'node:os';
 import type { Environment } from '../common/paths.js';
 import { printable } from '../common/printable.js';
 import { writeAll } from '../common/write-all.js';
+import { examineFirewall } from '../doctor/examine-firewall.js';
 import { examineHost, type HostEvidence } from '../doctor/examine-host.js';
 import { examineTimeoutsForSize } from '../doctor/examine-operations.js';
 import { examineThrottle } from '../doctor/examine-throttle.js';
@@ -10,6 +11,7 @@ import { examine } from '../doctor/examine.js';
 import type { DoctorEvidence, Finding } from '../doctor/finding.js';
 import { readCorosync } from '../doctor/corosync.js';
 import { readSettings } from '../doctor/settings.js';
+import { readFirewallFiles } from '../host/firewall.js';
 import { readOverview } from '../monitoring/overview.js';
 import { quorumVotes } from '../pacemaker/quorum-votes.js';
 import { cib, clusterStatus, corosyncMap, fencersOf, fencingRecords } from '../pacemaker/tools.js';
@@ -33,6 +35,7 @@ export async function doctor({ json }: { readonly json: boolean }, env: Environm
     host.vms.flatMap((vm) => vm.xen ?? []),
   );
   const findings = [...examine(cluster), ...throttle, ...examineHost(host), ...examineXen(xen), ...timeouts];
+  findings.push(...examineFirewall(host.node, await readFirewallFiles()));
   writeAll(1, json ? `${JSON.stringify(findings)}\n` : `${findings.map(describe).join('\n')}\n`);
   return findings.every(({ verdict }) => verdict === 'good') ? 0 : 1;
 }
