@@ -1,6 +1,7 @@
 // Serves one libvirt client. Calls run concurrently and may complete in any order, as the protocol allows.
 import type { Readable, Writable } from 'node:stream';
 import { SerialQueue } from '../common/serial-queue.js';
+import type { Caller } from './admission.js';
 import { LibvirtError, toLibvirtError } from './error.js';
 import type { Hypervisor } from './hypervisor.js';
 import { libvirtLimits } from './limits.js';
@@ -12,10 +13,9 @@ import { PROGRAM, readPackets, STATUS, TYPE, type Packet } from './wire/packet.j
 
 const KEEPALIVE = { ping: 1, pong: 2 } as const;
 
-export interface Client {
+export interface Client extends Caller {
   readonly input: Readable;
   readonly output: Writable;
-  readonly is_root: boolean;
 }
 
 /** Checks the access that the procedure needs, then decodes its arguments and runs it. */
@@ -35,7 +35,7 @@ async function execute(call: Packet, session: Session, changes: SerialQueue): Pr
  */
 export async function serveClient(client: Client, hypervisor: Hypervisor): Promise<void> {
   const output = new Output(client.output, () => client.input.destroy());
-  const session = new Session(hypervisor, output, client.is_root);
+  const session = new Session(hypervisor, output, client);
   const changes = new SerialQueue();
   const calls = new Set<Promise<unknown>>();
 

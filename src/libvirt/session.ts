@@ -1,5 +1,6 @@
 import { quote } from '../common/error.js';
 import { printable } from '../common/printable.js';
+import type { Caller } from './admission.js';
 import { requireLocal, type Domain, type LocalDomain } from './domain.js';
 import { LibvirtError } from './error.js';
 import { DomainWatcher } from './events.js';
@@ -14,15 +15,15 @@ export class Session {
   readonly hypervisor: Hypervisor;
   readonly watcher: DomainWatcher;
   readonly streams: Streams;
-  readonly is_root: boolean;
+  readonly caller: Caller;
   /** Set once by the call that opens the connection. */
   opened: { readonly uri: string; readonly is_read_only: boolean } | undefined;
   /** The client has asked for storage pool events, as virt-manager does. */
   is_virt_manager = false;
 
-  constructor(hypervisor: Hypervisor, output: Output, is_root: boolean) {
+  constructor(hypervisor: Hypervisor, output: Output, caller: Caller) {
     this.hypervisor = hypervisor;
-    this.is_root = is_root;
+    this.caller = caller;
     this.streams = new Streams(output);
     this.watcher = new DomainWatcher(hypervisor, (procedure, body) => {
       void output.send(

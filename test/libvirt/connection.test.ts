@@ -35,6 +35,18 @@ test('a user other than root can neither open the connection nor call without op
   expect(changes).toEqual([]);
 });
 
+test.each([
+  ['0::/system.slice/libvirt-guests.service\n', DENIED],
+  ['1:name=systemd:/system.slice/libvirt-guests.service\n0::/\n', DENIED],
+  ['0::/user.slice/user-0.slice/session-1.scope\n', undefined],
+])('a shutdown from the control group %j gives the error %s', async (cgroup, error) => {
+  const { hypervisor, changes } = mockHypervisor();
+  const { call } = connect(hypervisor, true, cgroup);
+  expect(errorOf(await call(1, openRequest(false)))?.number).toBe(error);
+  expect(errorOf(await call(33, REFERENCE))?.number).toBe(error);
+  expect(changes).toEqual(error ? [] : ['shutDown']);
+});
+
 test('a read-only connection reads everything, changes nothing, and cannot be opened again', async () => {
   const { call, changes, input } = await open(true);
   expect(errorOf(await call(1, openRequest(false)))?.number).toBe(DENIED);

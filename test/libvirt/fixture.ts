@@ -128,9 +128,9 @@ export function errorOf({ status, body }: Packet): { number: number; message: st
   return { number: body.readInt32BE(0), message: body.toString('utf8', 16, 16 + body.readInt32BE(12)) };
 }
 
-export function connect(hypervisor: Hypervisor, is_root = true) {
+export function connect(hypervisor: Hypervisor, is_root = true, cgroup = '') {
   const [input, output] = [new PassThrough(), new PassThrough()];
-  const served = serveClient({ input, output, is_root }, hypervisor);
+  const served = serveClient({ input, output, is_root, cgroup }, hypervisor);
   const packets = readPackets(output);
   const receive = async () => (await packets.next()).value as Packet;
   const call = (procedure: number, body: xdr.Xdr = [], program?: number) => {

@@ -1,5 +1,6 @@
 // Procedures that open the connection, describe the node and manage event subscriptions.
 import { cpus, freemem, hostname, totalmem } from 'node:os';
+import { admit } from '../admission.js';
 import { LibvirtError } from '../error.js';
 import type { Session } from '../session.js';
 import { domainReference, int, optional, text, uint } from '../wire/decode.js';
@@ -70,8 +71,7 @@ export const connectionProcedures = {
     xdr.int(Object.values(FEATURES).includes(feature)),
   ),
   open: procedure(1, 'handshake', { uri: optional(text), flags: uint }, ({ uri, flags }, session) => {
-    if (!session.is_root)
-      throw new LibvirtError('denied', "access to Kemari's VMs needs root: use sudo, or root@ in an SSH URI");
+    admit(session.caller);
     if (session.opened) throw new LibvirtError('denied', 'the connection is already open');
     session.opened = { uri: uri ?? 'qemu:///system', is_read_only: (flags & OPEN_READ_ONLY) !== 0 };
     return [];
