@@ -9,12 +9,15 @@ import { find, parseXml, type Element } from '../common/xml.js';
 const DIRECTORIES = {
   network: ['run/libvirt/network', 'etc/libvirt/qemu/networks'],
   pool: ['run/libvirt/storage', 'etc/libvirt/storage'],
+  filter: ['etc/libvirt/nwfilter'],
+  /** The package's unmodified copy. */
+  'standard-filter': ['usr/share/libvirt/nwfilter'],
 } as const;
 
 export type LibvirtObject = keyof typeof DIRECTORIES;
 
 /**
- * @returns the <network> or <pool> element, or undefined if the host does not define the object.
+ * @returns the <network>, <pool> or <filter> element, or undefined if the host does not define the object.
  * @throws AgentError missing-requirement if a definition exists but cannot be read.
  */
 export async function readLibvirtDefinition(

@@ -9,6 +9,7 @@ import { inspectChains, type Chain } from './backing-chain.js';
 import { resolveCpu } from './cpu.js';
 import { dropFeatures } from './drop.js';
 import { resolveEmulator } from './emulator.js';
+import { checkFilters } from './filters.js';
 import { replaceForeignLoader, selectFirmware } from './firmware.js';
 import { selectHardwareVersion } from './hardware-version.js';
 import { resolveHpet } from './hpet.js';
@@ -156,6 +157,7 @@ export async function resolveForImport(
   settleChains(chains, result);
   const needed = missingBridgeOptions(input, document.root, bridges);
   const dropped = dropFeatures(document, drop, allowed);
+  await checkFilters(document.root, result, host);
   const report = inspect(document, allowed, result);
   return {
     ...report,

@@ -6,6 +6,11 @@ import { FILTER_NAMES, FILTERS, type Port } from '../port.js';
 /** These standard filters only accept. On their own, they have no effect. */
 const ACCEPTING = /^(allow-(arp|dhcp(v6)?(-server)?|(incoming-)?ipv[46])|qemu-announce-self-rarp)$/;
 
+/** Whether Kemari has rules for a filter of this name, or needs none. */
+export function isStandardFilter(name: string): boolean {
+  return Object.hasOwn(FILTERS, name) || ACCEPTING.test(name);
+}
+
 const isMac = (text: string): boolean => /^[0-9a-f]{2}(:[0-9a-f]{2}){5}$/i.test(text);
 
 const PARAMETERS = {
