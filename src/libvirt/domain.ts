@@ -13,8 +13,8 @@ export const STATES = {
   /** Pacemaker is stopping the resource. The guest may still run on any node. */
   stopping: [4, 1],
   off: [5, 1],
-  /** Another node runs the guest. */
-  elsewhere: [5, 4],
+  /** Another node runs the guest. A program would take "shut off" to mean that nothing writes to the disks. */
+  elsewhere: [3, 0],
   /** The resource is enabled, but no node is known to run the guest. */
   down: [5, 6],
   panicked: [6, 1],
@@ -38,7 +38,7 @@ export interface Domain {
   readonly resource: string;
   readonly name: string;
   readonly uuid: string;
-  /** -1 unless the domain is active. */
+  /** -1 unless the domain is active on this node. */
   readonly id: number;
   readonly state: DomainState;
   /** Defined if the guest is on this node. */
@@ -64,6 +64,7 @@ export interface Domain {
 /** A domain whose guest is on this node. */
 export type LocalDomain = Domain & { readonly qemu_pid: number };
 
+/** Lists and events use this. They omit a guest on another node, so that monitoring counts it only once. */
 export function isActive({ id }: Domain): boolean {
   return id !== -1;
 }

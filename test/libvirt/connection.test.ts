@@ -8,7 +8,17 @@ import { refusedProcedures } from '../../src/libvirt/procedures/refused.js';
 import { procedures } from '../../src/libvirt/procedures/table.js';
 import * as xdr from '../../src/libvirt/wire/encode.js';
 import { encodePacket, PROGRAM, readPackets, STATUS, TYPE } from '../../src/libvirt/wire/packet.js';
-import { callPacket, connect, DOMAIN, errorOf, mockHypervisor, openRequest, REFERENCE } from './fixture.js';
+import {
+  callPacket,
+  connect,
+  DOMAIN,
+  domainWith,
+  errorOf,
+  mockHypervisor,
+  openRequest,
+  REFERENCE,
+  VM,
+} from './fixture.js';
 import { CHANGING, READING } from './requests.js';
 
 const [NOT_SUPPORTED, DENIED, MALFORMED] = [3, 29, 39];
@@ -67,6 +77,25 @@ test('unknown and refused procedures are not supported, and change nothing', asy
     expect(errorOf(await call(number, REFERENCE, program))?.number).toBe(NOT_SUPPORTED);
   expect(errorOf(await call(231, REFERENCE))?.message).toContain('pcs resource delete');
   expect(changes).toEqual([]);
+});
+
+test('a guest on another node is paused and active, except for virt-manager', async () => {
+  const elsewhere = domainWith({ protection: { ...VM.protection, primary: 'n3' } }, null);
+  const { call, changes } = await open(false, { domains: () => Promise.resolve([elsewhere]) });
+  const first = async (...request: Parameters<typeof call>) => (await call(...request)).body.readInt32BE(0);
+  const answers = async () => ({
+    state: await first(212, [REFERENCE, xdr.int(0)]),
+    info: await first(16, REFERENCE),
+    is_active: await first(150, REFERENCE),
+    listed: await first(51),
+  });
+  expect(await answers()).toEqual({ state: 3, info: 3, is_active: 1, listed: 0 });
+  // Shutdown, destroy and resume.
+  for (const number of [33, 12, 28])
+    expect(errorOf(await call(number, REFERENCE))?.message).toContain('it runs on n3');
+  expect(changes).toEqual([]);
+  await call(368, [xdr.int(0), xdr.int(false)]);
+  expect(await answers()).toEqual({ state: 5, info: 5, is_active: 0, listed: 0 });
 });
 
 test("virt-manager's Delete neither stops the guest nor unlinks a file, even if the cluster does not answer", async () => {

@@ -7,17 +7,27 @@ import * as xdr from '../wire/encode.js';
 import { procedure, type Procedure } from './procedure.js';
 
 const XML_INACTIVE = 0x2;
+const SHUT_OFF_MIGRATED = [5, 4] as const;
 const METADATA_TYPES = ['description', 'title'] as const;
 
 async function listDomains({ watcher }: Session, active: boolean): Promise<Domain[]> {
   return (await watcher.domains()).filter((one) => isActive(one) === active);
 }
 
+/** virt-manager would open the display of a paused domain. Its user reads the guest's node in the title. */
+function stateOf({ state }: Domain, { is_virt_manager }: Session): readonly [state: number, reason: number] {
+  return state === 'elsewhere' && is_virt_manager ? SHUT_OFF_MIGRATED : STATES[state];
+}
+
 /** A procedure that reads one property of a domain. */
-function property(number: number, read: (domain: Domain) => xdr.Xdr, hasFlags = false): Procedure {
+function property(
+  number: number,
+  read: (domain: Domain, session: Session) => xdr.Xdr,
+  hasFlags = false,
+): Procedure {
   const fields = hasFlags ? { domain, flags: uint } : { domain };
   return procedure<{ domain: typeof domain }>(number, 'read', fields, async (args, session) =>
-    read(await session.find(args.domain)),
+    read(await session.find(args.domain), session),
   );
 }
 
@@ -74,13 +84,13 @@ export const domainProcedures = {
     const usage = isLocal(found) ? await session.hypervisor.processUsage(found) : undefined;
     const cpu_ns = usage ? usage.user_ns + usage.system_ns : 0;
     const memory = xdr.hyper(found.memory_kib);
-    return [xdr.int(STATES[found.state][0]), memory, memory, xdr.int(found.vcpus), xdr.hyper(cpu_ns)];
+    return [xdr.int(stateOf(found, session)[0]), memory, memory, xdr.int(found.vcpus), xdr.hyper(cpu_ns)];
   }),
-  getState: property(212, ({ state }) => STATES[state].map(xdr.int), true),
+  getState: property(212, (one, session) => stateOf(one, session).map(xdr.int), true),
   getOsType: property(19, () => xdr.text('hvm')),
   getMaxMemory: property(17, ({ memory_kib }) => xdr.hyper(memory_kib)),
   getAutostart: property(15, ({ is_enabled }) => xdr.int(is_enabled)),
-  isActive: property(150, (one) => xdr.int(isActive(one))),
+  isActive: property(150, (one, session) => xdr.int(stateOf(one, session)[0] !== STATES.off[0])),
   isPersistent: property(151, () => xdr.int(true)),
   hasManagedSave: property(183, () => xdr.int(false), true),
   // The job type "none", and eleven counters. Clients poll this during a migration.

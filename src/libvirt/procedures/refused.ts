@@ -1,13 +1,14 @@
 // Unsupported procedures for which Kemari or pcs has a command, and the guards against virt-manager's Delete.
 import { basename } from 'node:path';
 import { notSupported } from '../error.js';
-import { text } from '../wire/decode.js';
+import { domainReference as domain, text } from '../wire/decode.js';
 import * as xdr from '../wire/encode.js';
 import { PROGRAM } from '../wire/packet.js';
 import { procedure, type Procedure } from './procedure.js';
 
 export const EDIT = 'edit /etc/kemari/RESOURCE.xml on every node, then shut the VM down and start it';
 const BACKUP = 'use kemari backup and kemari restore';
+const NO_PAUSE = 'use shutdown and start, or reset for a guest that has crashed';
 const HOST_TOOLS = 'manage storage with the tools of the host';
 
 const REFUSALS: readonly (readonly [numbers: readonly number[], what: string, remedy: string])[] = [
@@ -24,11 +25,7 @@ const REFUSALS: readonly (readonly [numbers: readonly number[], what: string, re
   [[26, 225, 279, 58, 219, 197, 205, 252, 254, 256], 'tuning a running domain', EDIT],
   [[264, 358], 'changing the name, title or metadata', EDIT],
   [[29], 'setting autostart', 'Pacemaker starts every enabled VM; use pcs resource enable or disable'],
-  [
-    [34, 28],
-    'suspending or resuming a domain',
-    'use shutdown and start, or reset for a guest that has crashed',
-  ],
+  [[34], 'suspending a domain', NO_PAUSE],
   [[55, 232, 54, 233, 182], 'saving or restoring the memory of a domain', 'use shutdown and start'],
   [[185, 192, 193, 411, 421], 'a snapshot, checkpoint or backup job', BACKUP],
   [[240, 266, 290, 345], 'a block job', `to copy the disks, ${BACKUP}`],
@@ -51,6 +48,11 @@ export const refusedProcedures: Readonly<Record<string, Procedure>> = {
       numbers.map((number) => [number, refusal(PROGRAM.main, number, what, remedy)]),
     ),
   ),
+  // A guest on another node appears paused, so this refusal names that node.
+  resume: procedure(28, 'read', { domain }, async (args, session) => {
+    await session.findLocal(args.domain);
+    throw notSupported('resuming a domain', NO_PAUSE);
+  }),
   runMonitorCommand: refusal(PROGRAM.qemu, 1, 'a QEMU monitor command', 'see kemari status --json'),
 
   // If this lookup fails, virt-manager's Delete unlinks the file itself. It must succeed for every path, in every state of the

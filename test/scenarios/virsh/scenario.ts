@@ -59,7 +59,7 @@ function reading(): void {
       new RegExp(`${qemu_pid} +vm1 +running +vm1 \\(protected\\)`),
     );
     expect(await virsh(secondary, 'list', '--all', '--title')).toMatch(
-      new RegExp(`vm1 +shut off +vm1 \\(protected, runs on ${primary}\\)`),
+      new RegExp(`vm1 +paused +vm1 \\(protected, runs on ${primary}\\)`),
     );
     expect(await virsh(primary, 'dominfo', 'vm1')).toMatch(/CPU\(s\): +1\n.*Max memory: +262144 KiB/s);
     for (const name of ['web', 'vm2']) expect(await virsh(webNode, 'domstate', name)).toContain('running');
@@ -144,7 +144,9 @@ function refusing(): void {
     const [primary, secondary] = await nodes();
     const boot = await bootId();
     for (const [node, command, remedy] of [
-      [secondary, 'undefine vm1 --remove-all-storage', 'pcs resource delete'],
+      [secondary, 'undefine vm1', 'pcs resource delete'],
+      [secondary, 'undefine vm1 --remove-all-storage', 'only on stopped domains'],
+      [secondary, 'resume vm1', `it runs on ${primary}`],
       [secondary, 'start vm1', `already running on ${primary}`],
       [primary, 'define /etc/kemari/vm1.xml', 'kemari import'],
       [primary, 'detach-disk vm1 vda', '/etc/kemari/RESOURCE.xml'],
