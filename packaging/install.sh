@@ -47,6 +47,7 @@ native=(kemari-engine libkemari_qemu.so)
 legacy_preload=libkemari_preload.so
 xen_library=libkemari_xen.so
 xen_order=/usr/lib/systemd/system/pacemaker.service.d/kemari-xen.conf
+witness_unit=/usr/lib/systemd/system/kemari-witness.service
 bundles=(kemari-program.cjs kemari.cjs)
 pages=(ocf_kemari_vm.7 kemari.8)
 
@@ -58,7 +59,7 @@ fail() {
 [[ -n $destdir || $EUID -eq 0 ]] || fail "changing files below /usr needs root: run this with sudo, or with --destdir"
 
 if [[ $uninstall == yes ]]; then
-  rm -f "$destdir"{"$command","$agent","$logrotate","$completion","$xen_order","$lib/$xen_library"}
+  rm -f "$destdir"{"$command","$agent","$logrotate","$completion","$witness_unit","$xen_order","$lib/$xen_library"}
   for file in kemari libvirt-server "${native[@]}" "${bundles[@]}" "$dtd" "$legacy_preload"; do rm -f "$destdir$lib/$file"; done
   for page in "${pages[@]}"; do rm -f "$destdir$man/man${page##*.}/$page"; done
   rm -rf "${destdir}${doc:?}" "${destdir}${data:?}"
@@ -104,6 +105,7 @@ replace 0755 "$here/libvirt-server.sh" libvirt-server
 ln -sfn "$lib/kemari" "$destdir$command"
 ln -sfn "$lib/kemari" "$destdir$agent"
 install -D -m 0644 "$here/logrotate" "$destdir$logrotate"
+install -D -m 0644 "$here/witness/${witness_unit##*/}" "$destdir$witness_unit"
 install -m 0644 "$dist/$dtd" "$destdir$lib/$dtd"
 for page in "${pages[@]}"; do
   install -D -m 0644 "$dist/$page" "$destdir$man/man${page##*.}/$page"

@@ -43,7 +43,7 @@ host fails, the guest continues on the second host with its memory and its
 TCP connections intact.
 
 This package contains the resource agent ocf:kemari:vm, the replication
-engine and the kemari command.
+engine, the kemari command and the witness service.
 
 %install
 mkdir -p %{buildroot}
@@ -57,6 +57,7 @@ install -d -m 0750 %{buildroot}/var/log/kemari
 %config(noreplace) /etc/logrotate.d/kemari
 /usr/lib/kemari
 /usr/lib/ocf/resource.d/kemari
+/usr/lib/systemd/system/kemari-witness.service
 /usr/sbin/kemari
 /usr/share/bash-completion/completions/kemari
 /usr/share/kemari

@@ -19,14 +19,15 @@ import { expect, onTestFinished, test } from 'vitest';
 const packaging = fileURLToPath(new URL('../../packaging/', import.meta.url));
 
 const FILES = ['kemari', 'kemari-engine', 'libkemari_qemu.so', 'resource-agent.dtd'];
+const UNIT = 'kemari-witness.service';
 const PAGES = ['ocf_kemari_vm.7', 'kemari.8'];
 
 async function built(files: readonly string[]): Promise<{ install: string; destdir: string }> {
   const folder = await mkdtemp('/tmp/kemari-install-');
   onTestFinished(() => rm(folder, { recursive: true }));
-  await mkdir(join(folder, 'packaging'));
+  await mkdir(join(folder, 'packaging/witness'), { recursive: true });
   await mkdir(join(folder, 'dist'));
-  for (const file of ['install.sh', 'launcher.sh', 'libvirt-server.sh', 'logrotate'])
+  for (const file of ['install.sh', 'launcher.sh', 'libvirt-server.sh', 'logrotate', `witness/${UNIT}`])
     await copyFile(join(packaging, file), join(folder, 'packaging', file));
   for (const file of files) await writeFile(join(folder, 'dist', file), '#!/bin/sh\n');
   return { install: join(folder, 'packaging', 'install.sh'), destdir: join(folder, 'root') };
@@ -53,6 +54,7 @@ test('installation is idempotent, and uninstalling removes all files', async () 
   }
   for (const page of PAGES)
     expect((await lstat(join(destdir, `usr/share/man/man${page.slice(-1)}`, page))).mode & 0o777).toBe(0o644);
+  expect(await readdir(join(destdir, 'usr/lib/systemd/system'))).toEqual([UNIT]);
   const rotation = join(destdir, 'etc/logrotate.d/kemari');
   // logrotate(8) refuses a file that others may write to.
   expect((await lstat(rotation)).mode & 0o777).toBe(0o644);

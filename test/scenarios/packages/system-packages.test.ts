@@ -1,14 +1,22 @@
 // The .deb and .rpm that `npm run package` makes from dist/.
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { execa } from 'execa';
-import { beforeAll, expect, test } from 'vitest';
+import { beforeAll, expect, onTestFinished, test } from 'vitest';
+import { WitnessClient } from '../../../src/witness/client.js';
+import { readWitnessKey } from '../../../src/witness/key.js';
 import { AGENT, SYNC_KEY } from '../../lab/kemari/install.js';
 import { PROJECT } from '../../lab/project.js';
 import { clusterWith, failOver } from './failover.js';
-import { VERSION } from './workspace.js';
+import { VERSION, temporaryFolder } from './workspace.js';
 
 const DEB = `dist/kemari_${VERSION}_amd64.deb`;
 const RPM = `dist/kemari-${VERSION}-1.x86_64.rpm`;
+const WITNESS_DEB = DEB.replace('kemari', 'kemari-witness');
+const WITNESS_RPM = RPM.replace('kemari', 'kemari-witness');
+const WITNESS_UNIT = '/usr/lib/systemd/system/kemari-witness.service';
 /** The RPM database of a Debian node knows none of the dependencies. */
 const RPM_TOOL = ['rpm', '--dbpath', '/var/lib/rpm', '--nodeps'];
 const PACKAGES = [
@@ -32,16 +40,20 @@ beforeAll(async () => {
 });
 
 test('lintian reports nothing', async () => {
-  const { all, exitCode } = await run('lintian', ['--allow-root', '--fail-on', 'error,warning', DEB], {
-    reject: false,
-  });
+  const { all, exitCode } = await run(
+    'lintian',
+    ['--allow-root', '--fail-on', 'error,warning', DEB, WITNESS_DEB],
+    {
+      reject: false,
+    },
+  );
   expect({ all, exitCode }).toEqual({ all: '', exitCode: 0 });
 });
 
 test('rpmlint reports nothing', async () => {
   const settings = ['--rpmlintrc', join(PROJECT, 'packaging/rpm/kemari.rpmlintrc')];
-  const { all } = await run('rpmlint', [...settings, RPM], { reject: false });
-  expect(all).toMatch(/1 packages and 0 specfiles checked; 0 errors, 0 warnings/);
+  const { all } = await run('rpmlint', [...settings, RPM, WITNESS_RPM], { reject: false });
+  expect(all).toMatch(/2 packages and 0 specfiles checked; 0 errors, 0 warnings/);
 });
 
 test('both packages contain the same programs, pages and settings, and require the cluster stack', async () => {
@@ -58,6 +70,7 @@ test('both packages contain the same programs, pages and settings, and require t
     '/usr/share/doc/kemari/notices/crates.txt',
     '/usr/share/doc/kemari/notices/npm.txt',
     '/etc/logrotate.d/kemari',
+    WITNESS_UNIT,
   ])
     for (const listing of [inDeb, inRpm]) expect(listing).toContain(file);
   const depends = (await run('dpkg-deb', ['--field', DEB, 'Depends'])).stdout;
@@ -92,3 +105,50 @@ test.for(PACKAGES)('removing the $name keeps the key and the state', async ({ in
   expect(await node.run(['sha256sum', SYNC_KEY, state])).toBe(checksums);
   expect(await node.run(['find', '/usr/lib', '/usr/sbin', '-maxdepth', '3', '-name', 'kemari*'])).toBe('');
 });
+
+test('kemari-witness requires neither QEMU nor the cluster stack', async () => {
+  const depends = await run('dpkg-deb', ['--field', WITNESS_DEB, 'Depends', 'Recommends']);
+  const requires = await run('rpm', ['--query', '--package', '--requires', WITNESS_RPM]);
+  for (const { stdout } of [depends, requires]) {
+    expect(stdout).toMatch(/libc|node/);
+    expect(stdout).not.toMatch(/kemari|pacemaker|corosync|qemu/);
+  }
+});
+
+test.for([
+  {
+    files: [WITNESS_DEB, DEB],
+    tool: (root: string) => ['dpkg', `--root=${root}`, '--log=/dev/null', '--force-depends'],
+    install: ['--install'],
+    remove: '--purge',
+  },
+  {
+    files: [WITNESS_RPM, RPM],
+    tool: (root: string) => ['rpm', `--root=${root}`, '--nodeps'],
+    install: ['--upgrade', '--replacepkgs'],
+    remove: '--erase',
+  },
+] as const)(
+  '$files.0 runs a witness alone, and leaves the package kemari intact',
+  async ({ files, tool, install, remove }) => {
+    const root = await temporaryFolder();
+    const [program = '', ...options] = tool(root);
+    const [kemari, key] = [join(root, 'usr/sbin/kemari'), join(root, 'witness.key')];
+    await run(program, [...options, ...install, files[0]]);
+    await run(kemari, ['keygen', '--witness', key]);
+    const child = run(kemari, ['witness', '--listen', '127.0.0.1', '--port', '0', '--key', key], {
+      reject: false,
+    });
+    onTestFinished(() => void child.kill());
+    const [line] = (await once(createInterface(child.stderr), 'line')) as [string];
+    const { port } = JSON.parse(line) as { port: number };
+    expect(await new WitnessClient().ping({ address: '127.0.0.1', port }, await readWitnessKey(key))).toBe(
+      true,
+    );
+
+    for (const file of [files[1], files[0]]) await run(program, [...options, ...install, file]);
+    await run(program, [...options, remove, 'kemari-witness']);
+    for (const file of [AGENT, WITNESS_UNIT, '/usr/sbin/kemari'])
+      expect(existsSync(join(root, file)), file).toBe(true);
+  },
+);
