@@ -38,6 +38,8 @@ export interface WitnessEvidence {
   readonly is_armed: boolean;
   /** Why this node cannot get the grant at present. */
   readonly refusal?: string | undefined;
+  /** The peer is a member again, but Pacemaker has not probed it yet. */
+  readonly has_rejoined?: boolean;
   /** The guest has a writable shared disk. */
   readonly has_shared_disks: boolean;
 }

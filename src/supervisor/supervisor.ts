@@ -178,9 +178,9 @@ export class Supervisor {
     });
   }
 
-  /** See {@link Armer.disarm}. */
+  /** See {@link WitnessCoordinator.disarm}. */
   disarm(force: boolean): Promise<boolean> {
-    return this.#witness.armer.disarm(force);
+    return this.#witness.disarm(force);
   }
 
   /** @param shutdownMs the graceful shutdown timeout for an unhealthy guest, which is not switched over */

@@ -112,7 +112,8 @@ export function clearHotPromotion(evidence: Evidence, resource: string): HotClea
   const obstacle = runningElsewhere(owners, evidence, cluster, resource, unfenced);
   if (obstacle) return obstacle;
   const refusal = engine.state === 'in-sync' ? evidence.witness?.refusal : undefined;
-  if (refusal !== undefined) return retry(refusal);
+  // The peer's probe publishes its consent, but Pacemaker runs that probe only after this promotion has ended.
+  if (refusal !== undefined) return evidence.witness?.has_rejoined ? refuse(refusal) : retry(refusal);
   if (!constraint || isOwn(constraint, evidence, engine))
     return { kind: 'allow', generation, ...(unfenced !== undefined && { unfenced }) };
   return {

@@ -409,7 +409,7 @@ export class FencingCoordinator {
         state_lost: sync === 'unknown',
       },
       outdate_notice: this.#outdateNotice,
-      witness: this.#witness.evidence(status),
+      witness: this.#witness.evidence(status, snapshot.cluster),
       allow_unfenced: launch.allow_unfenced,
       promoting: this.#isPromoting,
       boot_elsewhere: launch.boot_elsewhere,

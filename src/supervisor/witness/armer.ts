@@ -1,9 +1,15 @@
 import * as v from 'valibot';
 import { monotonic } from '../../common/clock.js';
-import { AgentError, messageOf } from '../../common/error.js';
+import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
-import type { EngineStatus } from '../../engine/messages.js';
-import { decideArming, holdsCopy, isBound, partnerOf, type ArmingStep } from '../../fencing/arming.js';
+import {
+  decideArming,
+  holdsCopy,
+  isBound,
+  partnerOf,
+  type ArmingEvidence,
+  type PairEngine,
+} from '../../fencing/arming.js';
 import type { ParameterValues } from '../../pacemaker/parameters.js';
 import { queryAttributes } from '../../pacemaker/tools.js';
 import type { Arming } from '../../state/arming-record.js';
@@ -20,17 +26,27 @@ import type { AttributeReconciler } from '../cluster/attribute-reconciler.js';
 import type { ResourceState, SupervisorParts } from '../resource-state.js';
 import { ticketTrouble } from './assess-ticket.js';
 import type { TicketKeeper } from './ticket-keeper.js';
-import {
-  chooseWitness,
-  readWitnessSettings,
-  silentWitness,
-  type WitnessSettings,
-} from './witness-settings.js';
+import { takeTicket, type NewTicketStep } from './take-ticket.js';
+import { readWitnessSettings, type WitnessSettings } from './witness-settings.js';
 
 export interface ArmerParts extends SupervisorParts {
   /** See `state/witness-attribute.ts`. */
   readonly witness: AttributeReconciler;
 }
+
+interface NewTicket {
+  readonly step: NewTicketStep;
+  readonly engine: PairEngine;
+}
+
+const UNPROTECTED = 'the guest is not protected';
+const ARMING = 'the nodes are arming';
+const UNUSED: WitnessStatus = {
+  armed: false,
+  host: null,
+  reason: 'the parameter witness is not set',
+  failover_waits: null,
+};
 
 /** Executes the steps of `fencing/arming.ts`, and reports the result. An armed pair polls nothing. */
 export class Armer {
@@ -89,16 +105,10 @@ export class Armer {
     if (partner !== this.#partner)
       [this.#partner, this.#obstacle, this.#changedAt] = [partner, undefined, monotonic()];
     this.#report();
-    const since_ms = monotonic() - this.#changedAt;
-    const interval_ms =
-      since_ms < limits.arming_fast_for_ms ? witnessLimits.beat_ms / 2 : limits.arming_poll_ms;
-    const isUrgent = this.#tickets.own?.stage === 'armed';
-    if (
-      this.#isBusy ||
-      (this.#isSteady && !this.#isContactOld) ||
-      (!isUrgent && monotonic() - this.#polledAt < interval_ms)
-    )
-      return;
+    const isUrgent = this.#isChanging || this.#tickets.own?.stage === 'armed';
+    const isDue =
+      monotonic() - this.#polledAt >= (isUrgent ? witnessLimits.beat_ms / 2 : limits.arming_poll_ms);
+    if (this.#isBusy || !isDue || (this.#isSteady && !this.#isContactOld)) return;
     [this.#isBusy, this.#polledAt] = [true, monotonic()];
     void this.#step()
       .catch((error: unknown) => {
@@ -122,26 +132,8 @@ export class Armer {
     await this.#parts.witness.settle(limits.cluster_tool_ms);
   }
 
-  /** Releases the ticket without the peer's consent. @throws AgentError refused */
-  async disarm(force: boolean): Promise<boolean> {
-    const wasBound = isBound(this.#tickets.own);
-    await this.#tickets.update(async (own) => {
-      if (!own || !isBound(own)) return own;
-      if (partnerOf(await this.#state.engineStatus()) !== undefined)
-        throw new AgentError(
-          'refused',
-          `${own.peer} is connected: to stop using the witness, remove the parameter witness`,
-        );
-      const granted = this.#tickets.heartbeat?.view?.granted;
-      if (granted && granted !== own.side && !force)
-        throw new AgentError(
-          'refused',
-          `the witness has granted the guest to ${own.peer}: start that node, or use --force to lose what the guest did there`,
-        );
-      this.#parts.log.warn(`the operator has disarmed this node without the consent of ${own.peer}`);
-      return undefined;
-    });
-    return wasBound;
+  get #isChanging(): boolean {
+    return monotonic() - this.#changedAt < limits.arming_fast_for_ms;
   }
 
   get #trouble(): string | undefined {
@@ -172,127 +164,91 @@ export class Armer {
 
   get #reason(): string {
     if (this.#settings && 'problem' in this.#settings) return this.#settings.problem;
-    if (partnerOf(this.#state.local.seen) === undefined) return this.#trouble ?? 'the guest is not protected';
-    return this.#trouble ?? this.#obstacle ?? 'the nodes are arming';
+    if (partnerOf(this.#state.local.seen) === undefined) return this.#trouble ?? UNPROTECTED;
+    return this.#trouble ?? this.#obstacle ?? ARMING;
   }
 
   #report(): void {
     const [{ own }, { status }] = [this.#tickets, this];
     // The schema drops the private fields.
-    const arming = own && v.parse(armingState, own);
-    const report: WitnessReport = { ...(status ?? UNUSED), ...(arming && { arming }) };
+    const report: WitnessReport = {
+      ...(status ?? UNUSED),
+      ...(own && { arming: v.parse(armingState, own) }),
+    };
     if (this.#state.phase !== 'stopping') this.#parts.witness.want(JSON.stringify(report));
-    const text = status?.armed
-      ? `armed with the witness on ${status.host ?? ''}`
-      : `not armed: ${report.reason ?? ''}`;
-    if (text !== this.#logged && status) this.#parts.log.info({ witness: text }, 'arming changed');
+    const text =
+      report.reason === null
+        ? `armed with the witness on ${report.host ?? ''}`
+        : `not armed: ${report.reason}`;
+    const isRoutine = !status || report.reason === UNPROTECTED || report.reason === ARMING;
+    if (text !== this.#logged && !isRoutine) this.#parts.log.info({ witness: text }, 'arming changed');
     this.#logged = text;
   }
 
   async #step(): Promise<void> {
     const { resource, node: me } = this.#parts.launch;
-    const peer = this.#tickets.heartbeat
-      ? this.#tickets.own?.peer
-      : (partnerOf(this.#state.local.seen) ?? this.#tickets.own?.peer);
-    // The query may wait for Corosync. Giving a ticket up needs no answer, and a grant must not wait for one.
-    await this.#apply(undefined, undefined, false);
+    // The query below may wait for Corosync. Giving a ticket up needs no answer.
+    await this.#advance({ theirs: undefined, peer_state: undefined });
+    const { own, heartbeat } = this.#tickets;
+    const peer = (heartbeat ? undefined : this.#partner) ?? own?.peer;
     if (peer === undefined || this.#isSteady) return;
     const reports = await queryAttributes(witnessAttribute(resource));
     if (reports.get(me) !== this.#parts.witness.wanted) void this.#parts.witness.verify();
-    const theirs = parseWitnessReport(reports.get(peer));
-    const needsState = theirs?.arming?.stage === 'offered' || this.#tickets.heartbeat !== undefined;
-    const states = needsState ? await queryAttributes(nodeStateAttribute(resource)) : undefined;
-    const isWaiting =
-      this.#state.local.seen?.role === 'secondary'
-        ? theirs?.arming?.stage !== 'offered'
-        : this.#tickets.heartbeat !== undefined;
-    if (isWaiting && reports.has(me))
-      this.#obstacle = theirs
-        ? (theirs.reason ?? undefined)
-        : `${peer} does not use the witness: if this lasts, upgrade Kemari there`;
-    await this.#apply(theirs, states?.get(peer), true, peer);
+    const report = parseWitnessReport(reports.get(peer));
+    const theirs = report?.arming;
+    const states =
+      heartbeat || theirs?.stage === 'offered'
+        ? await queryAttributes(nodeStateAttribute(resource))
+        : undefined;
+    const next = await this.#advance({ theirs, peer_state: parseNodeState(states?.get(peer)) });
+    if (next?.step.peer === peer) await this.#take(next.step, next.engine);
+    // The rest concerns a pair that has stopped making progress.
+    if (!reports.has(me) || this.#isChanging) return;
+    if (!next)
+      this.#obstacle = report
+        ? (report.reason ?? undefined)
+        : `${peer} does not use a witness: upgrade Kemari there`;
     // A released node repeats its consent for as long as the peer may need it.
-    const isDone =
-      reports.has(me) &&
-      !isBound(theirs?.arming) &&
-      monotonic() - this.#changedAt >= limits.arming_fast_for_ms;
-    if (isDone && (this.#settings === null || partnerOf(this.#state.local.seen) === undefined))
-      await this.#tickets.update((own) => Promise.resolve(own?.stage === 'released' ? undefined : own));
+    const isNeeded = (one: Arming) =>
+      isBound(theirs) ||
+      (holdsCopy(one, this.#state.local.seen) && (this.#settings !== null || this.#partner === undefined));
+    await this.#tickets.update((one) =>
+      Promise.resolve(one?.stage === 'released' && !isNeeded(one) ? undefined : one),
+    );
   }
 
-  async #apply(
-    theirs: WitnessReport | undefined,
-    nodeState: string | undefined,
-    mayBegin: boolean,
-    peer?: string,
-  ): Promise<void> {
-    let begin: (() => Promise<Arming | undefined>) | undefined;
+  /** Executes one step. A new ticket is left to the caller, because a grant must not wait for a slow witness. */
+  async #advance(published: Pick<ArmingEvidence, 'theirs' | 'peer_state'>): Promise<NewTicket | undefined> {
+    let next: NewTicket | undefined;
     await this.#tickets.update(async (own) => {
       const [engine, { heartbeat }] = [await this.#state.engineStatus(), this.#tickets];
+      const trouble = own && heartbeat && ticketTrouble({ own, heartbeat, settings: this.#settings, engine });
       const step = decideArming({
-        ...{ own, engine, generation: this.#parts.stateStore.known().generation },
-        has_trouble:
-          own !== undefined &&
-          heartbeat !== undefined &&
-          ticketTrouble({ own, heartbeat, settings: this.#settings, engine }) !== undefined,
+        ...{ ...published, own, engine, generation: this.#parts.stateStore.known().generation },
+        has_trouble: trouble !== undefined,
         witness_hears_peer: (heartbeat?.view?.peer_silent_ms ?? Infinity) < witnessLimits.silence_ms / 2,
-        ...{ theirs: theirs?.arming, peer_state: parseNodeState(nodeState) },
       });
-      if (step.kind === 'offer' || step.kind === 'bind') {
-        if (engine && mayBegin && step.peer === peer) begin = () => this.#takeTicket(step, engine);
-        return own;
-      }
+      if (step.kind === 'offer' || step.kind === 'bind') next = engine && { step, engine };
+      if (next || !own) return own;
       if (step.kind !== 'nothing') this.#changedAt = monotonic();
-      if (step.kind === 'forget' || !own) return undefined;
+      if (step.kind === 'forget') return undefined;
       const contact = heartbeat?.contact ?? own.contact;
       if (step.kind === 'advance') return { ...own, stage: step.stage, contact };
       return this.#isContactOld ? { ...own, contact } : own;
     });
-    // The witness may be slow, so this runs outside the queue. The next step notices if the engine has changed meanwhile.
-    const taken = await begin?.();
-    if (!taken) return;
+    return next;
+  }
+
+  /** The next step notices if the engine has changed meanwhile. */
+  async #take(step: NewTicketStep, engine: PairEngine): Promise<void> {
+    const settings = this.#settings;
+    if (!settings || 'problem' in settings) return;
+    // The peer must not take an earlier value of the node state attribute for this node's consent.
+    await this.#parts.disk.settle(limits.cluster_tool_ms);
+    const taken = await takeTicket(this.#tickets.client, settings, this.#parts.launch, step, engine);
+    this.#obstacle = typeof taken === 'string' ? taken : undefined;
+    if (typeof taken === 'string') return;
     await this.#tickets.update(() => Promise.resolve(taken));
     this.#changedAt = monotonic();
   }
-
-  async #takeTicket(
-    step: Extract<ArmingStep, { readonly peer: string }>,
-    engine: EngineStatus,
-  ): Promise<Arming | undefined> {
-    const [settings, { client }, { resource, node: me }] = [
-      this.#settings,
-      this.#tickets,
-      this.#parts.launch,
-    ];
-    if (!settings || 'problem' in settings) return undefined;
-    // The peer must not take an earlier value of the node state attribute for this node's consent.
-    await this.#parts.disk.settle(limits.cluster_tool_ms);
-    const offer = step.kind === 'bind' ? step.offer : undefined;
-    const host = offer
-      ? (settings.hosts.find(({ name }) => name === offer.host) ??
-        `${me} does not know the witness on ${offer.host}: check the parameter witness and /etc/hosts`)
-      : await chooseWitness(client, settings, [me, step.peer]);
-    this.#obstacle = typeof host === 'string' ? host : this.#obstacle;
-    if (typeof host === 'string') return undefined;
-    const question = offer ? ({ kind: 'ping' } as const) : ({ kind: 'open', resource } as const);
-    const reply = await client.ask(host, settings.key, question);
-    const ticket = offer?.ticket ?? reply?.ticket?.id;
-    this.#obstacle = reply ? undefined : silentWitness(host);
-    if (!reply || ticket === undefined) return undefined;
-    return {
-      ...{ ticket, generation: engine.generation, host: host.name, peer: step.peer },
-      ...(offer ? { side: 'secondary', stage: 'bound' } : { side: 'primary', stage: 'offered' }),
-      ...{ connections: engine.peer.connections, peer_engine_id: engine.peer.engine_id },
-      endpoint: { address: host.address, port: host.port },
-      secret: settings.key.secret.toString('hex'),
-      contact: { clock_ms: reply.clock_ms, at: monotonic() },
-    };
-  }
 }
-
-const UNUSED: WitnessStatus = {
-  armed: false,
-  host: null,
-  reason: 'the parameter witness is not set',
-  failover_waits: null,
-};

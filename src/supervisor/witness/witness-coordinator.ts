@@ -1,10 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from '../../common/clock.js';
-import { messageOf } from '../../common/error.js';
+import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
-import { isBound } from '../../fencing/arming.js';
+import { isBound, partnerOf } from '../../fencing/arming.js';
 import type { Evidence } from '../../fencing/evidence.js';
+import type { ClusterView } from '../../pacemaker/cluster-view.js';
 import { clusterView } from '../../pacemaker/dc-query.js';
 import { witnessLimits } from '../../witness/limits.js';
 import type { ResourceState } from '../resource-state.js';
@@ -33,16 +34,40 @@ export class WitnessCoordinator {
     this.armer = new Armer(parts, state, this.tickets);
   }
 
-  evidence(engine: EngineStatus | undefined): Evidence['witness'] {
+  evidence(engine: EngineStatus | undefined, cluster: ClusterView | undefined): Evidence['witness'] {
     const { own, refusal } = this.tickets;
     if (!own || !isBound(own) || (engine && engine.generation !== own.generation)) return undefined;
     const is_armed = own.stage === 'armed' && engine?.peer.connections === own.connections;
+    const view = cluster?.nodes.get(own.peer);
     return {
+      has_rejoined: view?.membership === 'online' && view.role === 'unknown',
       peer: own.peer,
       is_armed,
       refusal,
       has_shared_disks: this.#parts.launch.shared_disks.length > 0,
     };
+  }
+
+  /** Gives the ticket up without the peer's consent. @returns whether it bound this node @throws AgentError refused */
+  async disarm(force: boolean): Promise<boolean> {
+    const wasBound = isBound(this.tickets.own);
+    await this.tickets.update(async (own) => {
+      if (!own || !isBound(own)) return own;
+      if (partnerOf(await this.#state.engineStatus()) !== undefined)
+        throw new AgentError(
+          'refused',
+          `${own.peer} is connected: to stop using the witness, remove the parameter witness`,
+        );
+      const granted = this.tickets.heartbeat?.view?.granted;
+      if (granted && granted !== own.side && !force)
+        throw new AgentError(
+          'refused',
+          `the witness has granted the guest to ${own.peer}: start that node, or use --force to lose what the guest did there`,
+        );
+      this.#parts.log.warn(`the operator has disarmed this node without the consent of ${own.peer}`);
+      return undefined;
+    });
+    return wasBound;
   }
 
   /** Whether this node reaches most of the votes, so that the lost peer cannot have it fenced. */

@@ -14,17 +14,15 @@ beforeAll(async () => {
   guest = await ProtectedGuest.hosts({ qdevice: true, qdevice_timeout_ms: 1250, fence_duration_s: 10 });
   [witness] = (await setUpWitnesses(guest.lab)) as [Witness];
   const properties = Object.entries(EARLY_PROPERTIES).map((pair) => pair.join('='));
-  await guest.lab.node('n1').run(['pcs', 'property', 'set', ...properties]);
+  await guest.lab.node('n1').run(['pcs', 'property', 'set', '--force', ...properties]);
   await guest.create({}, { witness: witnessParameter(guest.lab) }, { requires: 'quorum' });
 });
 useProtectedGuest(() => guest);
 
 const count = async (text: string) => (await guest.supervisorLogs()).split(text).length - 1;
 const witnessOn = async (node: string) => (await resourceStatus(guest.lab, node, RESOURCE)).witness;
-const isFencing = async (node: string) =>
-  (await guest.lab.node(node).run(['stonith_admin', '--history', '*', '--output-as=xml'])).includes(
-    '"pending"',
-  );
+const fencings = async () =>
+  (await guest.lab.events()).filter(({ event }) => event === 'reboot-begin').length;
 /** Both nodes have the peer's consent, so neither needs the witness. */
 const released = (...nodes: string[]) =>
   waitFor(
@@ -36,22 +34,23 @@ const released = (...nodes: string[]) =>
 test('the primary continues with the grant when the secondary loses power', async () => {
   const { primary, secondary } = await guest.armed();
   const [traffic, before] = [await startTraffic(guest), await count('"proof":"witness"')];
+  const fenced = await fencings();
   await guest.lab.power.crash(secondary);
   await guest.state(primary, ['solo']);
   await traffic.answered(100);
   expect(await count('"proof":"witness"')).toBe(before + 1);
-  await waitFor('the fencing to be pending', () => isFencing(primary), { timeout_ms: 30_000 });
-  expect(await guest.claim(primary)).toBeUndefined();
+  expect(await fencings()).toBe(fenced);
   expect((await guest.armed()).primary).toBe(primary);
 });
 
 test('the replica is promoted during the fencing, and its node never acknowledges the old primary again', async () => {
   const { primary, secondary } = await guest.armed();
   const [traffic, { generation }] = [await startTraffic(guest), await guest.engine(primary)];
+  const fenced = await fencings();
   await guest.lab.power.crash(primary);
   await guest.state(secondary, ['solo']);
   await traffic.answered(100);
-  expect(await isFencing(secondary)).toBe(true);
+  expect(await fencings()).toBe(fenced);
   const state = await guest.lab.node(secondary).run(['cat', `/var/lib/kemari/${RESOURCE}/state.json`]);
   expect(JSON.parse(state)).toMatchObject({ generation: generation + 1, outdated_through: generation });
   expect((await guest.armed()).primary).toBe(secondary);
@@ -102,7 +101,25 @@ test('without the witness, the pair says why and falls back to fencing', async (
   await witness.start();
 });
 
-test('if the witness restarts while the primary dies, the survivor waits for the operator', async () => {
+/** Cuts the power of the primary while the witness restarts, and waits until the fenced node blocks the promotion. */
+async function loseWitnessAnd(primary: string): Promise<void> {
+  const advice = `see kemari disarm ${RESOURCE}`;
+  const before = await count(advice);
+  await Promise.all([guest.lab.power.crash(primary), witness.kill()]);
+  await witness.start();
+  await waitFor('the advice', async () => (await count(advice)) > before, { timeout_ms: 60_000 });
+}
+
+test('if the witness restarts while the primary dies, the survivor continues when that node rejoins', async () => {
+  const { primary, secondary } = await guest.armed();
+  const traffic = await startTraffic(guest);
+  await loseWitnessAnd(primary);
+  expect((await guest.engine(secondary)).state).toBe('in-sync');
+  await traffic.answered(100);
+  expect((await guest.armed()).primary).toBe(secondary);
+});
+
+test('if that node does not return, the survivor continues after kemari disarm', async () => {
   const { primary, secondary } = await guest.armed();
   const traffic = await startTraffic(guest);
   const refused = await guest.lab.exec(secondary, ['kemari', 'disarm', RESOURCE]);
@@ -110,19 +127,14 @@ test('if the witness restarts while the primary dies, the survivor waits for the
     1,
     expect.stringContaining(`${primary} is connected`),
   ]);
-  await Promise.all([guest.lab.power.crash(primary), witness.kill()]);
-  await witness.start();
-  await waitFor('the fencing to be pending', () => isFencing(secondary), { timeout_ms: 30_000 });
-  // The node does not return.
-  await guest.lab.node(secondary).run(['stonith_admin', '--confirm', primary]);
-  await waitFor('the advice', async () => (await count(`kemari disarm ${RESOURCE}`)) > 0, {
-    timeout_ms: 30_000,
-  });
-  await sleep(1000);
+  await loseWitnessAnd(primary);
+  await guest.lab.power.off(primary);
+  await sleep(5000);
   expect((await guest.engine(secondary)).state).toBe('in-sync');
   await guest.lab.node(secondary).run(['kemari', 'disarm', RESOURCE]);
   await traffic.answered(100);
-  expect((await guest.engine(secondary)).role).toBe('primary');
+  expect(await guest.lab.power.isOn(primary)).toBe(false);
+  await guest.lab.power.on(primary);
 });
 
 test('removing and setting the parameter does not disturb the guest', async () => {
