@@ -152,7 +152,9 @@ test('promotion requires proof that the primary is down, and a replica that is n
       decided += 1;
       const { engine: secondary, cluster, durable, me } = all;
       expect(['in-sync', 'handed-over', 'parked']).toContain(secondary?.state);
-      expect(secondary?.generation).toBeGreaterThan(durable.outdated_through);
+      // A node's own promotion before the fencing marks the replica's generation, and records a later one.
+      const isOwnMark = durable.owner === me && durable.generation > durable.outdated_through;
+      expect(secondary?.generation).toBeGreaterThanOrEqual(durable.outdated_through + (isOwnMark ? 0 : 1));
       expect(all.quorate).toBe(true);
       const begins = promotion.kind === 'allow' ? promotion.generation : promotion.constraint.generation;
       expect(begins).toBeGreaterThan(Math.max(secondary?.generation ?? Infinity, durable.generation));

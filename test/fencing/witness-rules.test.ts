@@ -56,6 +56,8 @@ test.each<[string, Partial<Evidence>]>([
 test('an interrupted promotion can be repeated, although it has marked the generation outdated', () => {
   const durable = { generation: GENERATION + 1, owner: 'n2', outdated_through: GENERATION, writable: true };
   expect(clearHotPromotion(replica({ ...armed('n1'), durable }), 'vm1').kind).toBe('allow');
+  // The peer's consent has released this node since.
+  expect(clearHotPromotion(replica({ durable }), 'vm1').kind).toBe('allow');
   expect(
     clearHotPromotion(replica({ ...armed('n1'), durable: { ...durable, owner: 'n1' } }), 'vm1').kind,
   ).toBe('refuse');

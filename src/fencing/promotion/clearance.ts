@@ -73,7 +73,9 @@ export function clearHotPromotion(evidence: Evidence, resource: string): HotClea
     return refuse(`${me} has no complete replica of ${resource}: wait for the initial sync`);
   // A promotion before the fencing records the old generation as outdated. It may have been interrupted.
   const isResuming =
-    evidence.witness !== undefined && durable.owner === me && durable.generation > engine.generation;
+    durable.owner === me &&
+    durable.generation > engine.generation &&
+    durable.outdated_through === engine.generation;
   if (engine.generation <= durable.outdated_through && !isResuming) {
     return refuse(
       `the local replica is outdated since generation ${durable.outdated_through}: start the node that last ran ${resource}`,
