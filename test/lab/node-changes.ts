@@ -1,5 +1,5 @@
-// Stops, starts, adds, removes and readdresses nodes. pcs needs pcsd and systemd for that, and the test nodes have
-// neither. These functions therefore take the steps of the pcs commands themselves.
+// Stops, starts, adds, removes and readdresses nodes. pcs needs systemd for that, and the test nodes have
+// none. These functions therefore take the steps of the pcs commands themselves.
 import { writeFile } from 'node:fs/promises';
 import { corosyncConf } from './corosync-conf.js';
 import type { Lab } from './lab.js';
