@@ -2,6 +2,7 @@ import { availableParallelism } from 'node:os';
 import type { Environment } from '../common/paths.js';
 import { printable } from '../common/printable.js';
 import { writeAll } from '../common/write-all.js';
+import type { Element } from '../common/xml.js';
 import { examineFirewall } from '../doctor/examine-firewall.js';
 import { examineHost, type HostEvidence } from '../doctor/examine-host.js';
 import { examineTimeoutsForSize } from '../doctor/examine-operations.js';
@@ -15,7 +16,9 @@ import { readFirewallFiles } from '../host/firewall.js';
 import { readOverview } from '../monitoring/overview.js';
 import { quorumVotes } from '../pacemaker/quorum-votes.js';
 import { cib, clusterStatus, corosyncMap, fencersOf, fencingRecords } from '../pacemaker/tools.js';
+import { examineGap } from '../tune/describe.js';
 import { collectHostEvidence, syncAddressesOf } from './host-evidence.js';
+import { collectGapEvidence } from './tune-evidence.js';
 import { collectXenEvidence } from './xen-evidence.js';
 
 /**
@@ -24,7 +27,10 @@ import { collectXenEvidence } from './xen-evidence.js';
  * @throws AgentError if the cluster does not answer
  */
 export async function doctor({ json }: { readonly json: boolean }, env: Environment): Promise<number> {
-  const { cluster, host } = await collectEvidence(env);
+  const configuration = await cib();
+  const { cluster, host } = await collectEvidence(configuration, env);
+  // Without Corosync's timers, the finding about quorum reports the error.
+  const gap = await collectGapEvidence(configuration).then(examineGap, () => []);
   const throttle = examineThrottle(cluster.settings, availableParallelism());
   const timeouts = cluster.settings.vms.flatMap(({ id, resource }) => {
     const memory_mib = host.vms.find((vm) => vm.id === id)?.memory_mib ?? 0;
@@ -34,14 +40,24 @@ export async function doctor({ json }: { readonly json: boolean }, env: Environm
     host.node,
     host.vms.flatMap((vm) => vm.xen ?? []),
   );
-  const findings = [...examine(cluster), ...throttle, ...examineHost(host), ...examineXen(xen), ...timeouts];
+  const findings = [
+    ...examine(cluster),
+    ...throttle,
+    ...gap,
+    ...examineHost(host),
+    ...examineXen(xen),
+    ...timeouts,
+  ];
   findings.push(...examineFirewall(host.node, await readFirewallFiles()));
   writeAll(1, json ? `${JSON.stringify(findings)}\n` : `${findings.map(describe).join('\n')}\n`);
   return findings.every(({ verdict }) => verdict === 'good') ? 0 : 1;
 }
 
-async function collectEvidence(env: Environment): Promise<{ cluster: DoctorEvidence; host: HostEvidence }> {
-  const settings = readSettings(await cib());
+async function collectEvidence(
+  configuration: Element,
+  env: Environment,
+): Promise<{ cluster: DoctorEvidence; host: HostEvidence }> {
+  const settings = readSettings(configuration);
   const [status, corosync, votes, records, fencers, sync] = await Promise.all([
     clusterStatus(),
     corosyncMap().then(readCorosync, () => undefined),

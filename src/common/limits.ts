@@ -10,6 +10,11 @@ export const limits = {
   record_bytes: 64 * 1024,
   /** The output of a cluster tool. Pacemaker does not limit the CIB; one of a hundred resources has about 1 MiB. */
   cib_bytes: 256 * 1024 * 1024,
+  /** The end of Pacemaker's log in which `kemari tune` looks for the start of a fencing. */
+  pacemaker_log_bytes: 32 * 1024 * 1024,
+  /** One command of `kemari tune --apply`, or its wait for the quorum device's vote. pcs waits 60 s for a node. */
+  tune_step_ms: 120_000,
+  tune_poll_ms: 250,
   /** Log data buffered while the disk is full. Further lines are dropped. */
   log_backlog_bytes: 1024 * 1024,
   /** The tail of the engine log that is searched for the exit reason. */

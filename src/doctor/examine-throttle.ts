@@ -1,3 +1,4 @@
+import { EARLY_PROPERTIES } from '../pacemaker/early-promotion.js';
 import type { Finding } from './finding.js';
 import type { ClusterSettings } from './settings.js';
 
@@ -5,7 +6,10 @@ import type { ClusterSettings } from './settings.js';
 const HIGH_THRESHOLD_PERCENT = 1000;
 /** The delay grows with the number of VMs. With fewer than these, the finding is a note. */
 const MANY_VMS = 4;
-const ADVISED_ACTION_LIMIT = 32;
+
+export function advisedActionLimit(vms: number): number {
+  return Math.max(32, 2 * vms);
+}
 
 /** A node with a high load average runs one action at a time, so a promotion waits for all earlier actions. Pure. */
 export function examineThrottle({ throttle, vms }: ClusterSettings, cores: number): readonly Finding[] {
@@ -17,7 +21,7 @@ export function examineThrottle({ throttle, vms }: ClusterSettings, cores: numbe
   const isLimited = action_limit < vms.length;
   if (!isThrottled && !isLimited)
     return [{ about, verdict: 'good', says: `a busy node still runs ${action_limit} actions at a time` }];
-  const limit = Math.max(ADVISED_ACTION_LIMIT, 2 * vms.length);
+  const limit = advisedActionLimit(vms.length);
   return [
     {
       about,
@@ -25,7 +29,7 @@ export function examineThrottle({ throttle, vms }: ClusterSettings, cores: numbe
       says: isThrottled
         ? `load-threshold is ${threshold_percent}%: a busy node runs one action at a time, so a failover can wait for other resources`
         : `a node runs ${action_limit} actions at a time: some of the ${vms.length} VMs wait for others in a failover`,
-      remedy: `pcs property set${isThrottled ? ` load-threshold=${HIGH_THRESHOLD_PERCENT}%` : ''}${isLimited ? ` node-action-limit=${limit}` : ''}`,
+      remedy: `pcs property set${isThrottled ? ` load-threshold=${EARLY_PROPERTIES['load-threshold']}` : ''}${isLimited ? ` node-action-limit=${limit}` : ''}`,
     },
   ];
 }

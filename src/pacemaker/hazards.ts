@@ -133,7 +133,7 @@ function preferenceHazards(cib: Element, vm: ResourceSettings, clone: Element): 
 }
 
 /** Pacemaker does not reload an instance whose start, promote or probe has its own instance attributes. */
-function operationHazards({ id: resource, operations }: ResourceSettings): Hazard[] {
+export function operationHazards({ id: resource, operations }: ResourceSettings): Hazard[] {
   return operations
     .filter(({ name, interval }) => ['start', 'promote', 'monitor'].includes(name) && interval === undefined)
     .filter(({ parameter_names }) => parameter_names.length > 0)

@@ -408,8 +408,8 @@ test('an instance that an earlier release started is a note', () => {
 });
 
 test.each([
-  ['', 1, { verdict: 'good', note: true, remedy: 'pcs property set load-threshold=1000%' }],
-  ['', 5, { verdict: 'weak', remedy: 'pcs property set load-threshold=1000% node-action-limit=32' }],
+  ['', 1, { verdict: 'good', note: true, remedy: 'pcs property set load-threshold=0%' }],
+  ['', 5, { verdict: 'weak', remedy: 'pcs property set load-threshold=0% node-action-limit=32' }],
   [
     property('load-threshold', '1000%'),
     5,

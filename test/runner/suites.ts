@@ -253,6 +253,12 @@ export const LONG_SUITES: readonly Suite[] = [
     vitest: [scenarios('admin')],
   },
   {
+    name: 'witness',
+    description: 'A cluster with a witness: failover before the fencing ends, and kemari tune',
+    packages: [...CLUSTER, ...QUORUM_DEVICE],
+    vitest: [scenarios('witness')],
+  },
+  {
     name: 'faults',
     description: 'Process crashes, hangs and clock changes in a cluster',
     packages: CLUSTER,

@@ -120,6 +120,32 @@ export const setupCommands: readonly Command[] = [
       }),
   },
   {
+    name: 'tune',
+    summary: 'Predict and shorten the gap after a node failure',
+    description:
+      "Show how long the clients of each VM wait after the loss of either node, and list the changes that shorten this gap: a witness, Corosync's timers, the timeout of the quorum device, cluster properties and a meta attribute. Changes that are unsafe for this cluster are refused.",
+    kind: 'operator',
+    options: [{ name: 'token', value: 'MS', summary: "Corosync's token timeout (default: 1000)" }],
+    switches: [
+      { name: 'apply', summary: 'Make the changes on the running cluster, and print how to undo them' },
+      { name: 'json', summary: 'Print one JSON object' },
+    ],
+    examples: [
+      ['kemari tune', 'Show the gaps and the changes'],
+      ['kemari tune --apply', 'Run once, on any node'],
+    ],
+    codes: [
+      [0, 'The changes were listed or made.'],
+      [1, 'A change failed or was skipped, or the command was refused.'],
+    ],
+    run: async (_env, given) =>
+      (await import('../tune.js')).tune({
+        apply: given.switches.has('apply'),
+        json: given.switches.has('json'),
+        token: given.options.get('token')?.at(-1),
+      }),
+  },
+  {
     name: 'export-tpm',
     summary: 'Return the TPM state of a stopped VM to libvirt',
     description:

@@ -1,0 +1,71 @@
+// Makes the changes of `kemari tune --apply`.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { AgentError, messageOf } from '../common/error.js';
+import { limits } from '../common/limits.js';
+import { parseCmap } from '../pacemaker/corosync-links.js';
+import { quorumVotes } from '../pacemaker/quorum-votes.js';
+import { corosyncMap, tool } from '../pacemaker/tools.js';
+import type { Change, CommandLine } from '../tune/change.js';
+import { commandText } from '../tune/describe.js';
+
+export interface Outcome {
+  /** The summaries of the completed changes. */
+  readonly applied: readonly string[];
+  /** Shell commands, in the order in which to run them. They also cover a change that failed halfway. */
+  readonly undo: readonly string[];
+  /** What failed, and what to do. */
+  readonly errors: readonly string[];
+}
+
+async function run([program, ...args]: CommandLine): Promise<void> {
+  await tool(program, args, limits.cib_bytes, limits.tune_step_ms);
+}
+
+/** Skips the changes that need pcsd if it is unreachable, and stops at the first change that fails. Never throws. */
+export async function applyChanges(changes: readonly Change[]): Promise<Outcome> {
+  const [applied, undo, errors]: [string[], string[], string[]] = [[], [], []];
+  // pcs would otherwise write corosync.conf on the nodes that it reaches, and fail afterwards.
+  const hasPcsd =
+    changes.some(({ without_pcsd }) => without_pcsd !== undefined) &&
+    (await run(['pcs', 'status', 'pcsd']).then(
+      () => true,
+      () => false,
+    ));
+  for (const change of changes) {
+    if (change.without_pcsd !== undefined && !hasPcsd) {
+      errors.push(
+        `Skipped "${change.summary}": "pcs status pcsd" does not reach all nodes. Start pcsd and run kemari tune --apply again. Without pcs: ${change.without_pcsd}`,
+      );
+      continue;
+    }
+    undo.unshift(...change.undo.map(commandText));
+    try {
+      for (const command of change.commands) await run(command);
+      await verify(change);
+      applied.push(change.summary);
+    } catch (error) {
+      errors.push(
+        `Stopped at "${change.summary}": ${messageOf(error)}. Correct the cause, run the undo commands, then run kemari tune --apply again.`,
+      );
+      break;
+    }
+  }
+  return { applied, undo, errors };
+}
+
+async function verify({ id, expected }: Change): Promise<void> {
+  if (!expected) return;
+  const cmap = parseCmap(await corosyncMap());
+  for (const [key, value] of Object.entries(expected))
+    if (Number(cmap.get(key)) !== value)
+      throw new AgentError('unavailable', `Corosync has not loaded ${key} = ${value}; see its log`);
+  if (id !== 'quorum-device') return;
+  for (let waited_ms = 0; waited_ms < limits.tune_step_ms; waited_ms += limits.tune_poll_ms) {
+    if ((await quorumVotes())?.members.every(({ has_device_vote }) => has_device_vote)) return;
+    await sleep(limits.tune_poll_ms);
+  }
+  throw new AgentError(
+    'timeout',
+    'the quorum device does not vote for all nodes; see: pcs quorum device status',
+  );
+}

@@ -1,0 +1,118 @@
+// Reads what `kemari tune` and the gap finding of `kemari doctor` need.
+import { access, open } from 'node:fs/promises';
+import { availableParallelism } from 'node:os';
+import { bounded } from '../common/bounded.js';
+import { messageOf } from '../common/error.js';
+import { limits } from '../common/limits.js';
+import { descendants, type Element } from '../common/xml.js';
+import { readVm } from '../config/read-config.js';
+import { replicatedDisks, sharedDisks } from '../config/replicated-disks.js';
+import { readSettings, type VmSettings } from '../doctor/settings.js';
+import { isYes, nodeNamesById } from '../pacemaker/cib.js';
+import { parseCmap } from '../pacemaker/corosync-links.js';
+import { fencingWaitsOf } from '../pacemaker/early-promotion.js';
+import { readParameters } from '../pacemaker/parameters.js';
+import { quorumVotes } from '../pacemaker/quorum-votes.js';
+import { pairsOf } from '../pacemaker/resources.js';
+import { corosyncMap, fencingHistory, queryAttributes } from '../pacemaker/tools.js';
+import { parseWitnessReport, witnessAttribute } from '../state/witness-attribute.js';
+import type { GapEvidence, TuneEvidence, VmEvidence, WitnessSearch } from '../tune/evidence.js';
+import { fenceTimeOf } from '../tune/fence-time.js';
+import { WitnessClient } from '../witness/client.js';
+import { findWitnessHosts, votersOf, type Voter } from '../witness/hosts.js';
+import { readWitnessKey, witnessKeyPath } from '../witness/key.js';
+
+const PACEMAKER_LOG = '/var/log/pacemaker/pacemaker.log';
+
+/** @throws AgentError if Corosync does not answer */
+export async function collectGapEvidence(cib: Element): Promise<GapEvidence> {
+  const settings = readSettings(cib);
+  const [cmap, history, log, vms] = await Promise.all([
+    corosyncMap().then(parseCmap),
+    fencingHistory().catch(() => undefined),
+    readEnd(PACEMAKER_LOG).catch(() => ''),
+    Promise.all(settings.vms.map((vm) => inspectVm(cib, vm))),
+  ]);
+  const properties = new Map(descendants(cib, 'crm_config').flatMap((section) => [...pairsOf(section)]));
+  return { settings, properties, cmap, vms, fence_time: fenceTimeOf(history, log, settings) };
+}
+
+/** @throws AgentError if Corosync does not answer */
+export async function collectTuneEvidence(cib: Element): Promise<TuneEvidence> {
+  const [evidence, votes] = await Promise.all([collectGapEvidence(cib), quorumVotes()]);
+  const voters = votersOf(evidence.cmap, nodeNamesById(cib));
+  const client = new WitnessClient();
+  const searches = evidence.settings.vms.map(
+    async (vm) => [vm.id, await search(client, voters, vm)] as const,
+  );
+  const agents = ['primitive', 'template']
+    .flatMap((type) => descendants(cib, type))
+    .map(({ attributes }) => attributes.get('type'));
+  return {
+    ...{ ...evidence, votes, cores: availableParallelism() },
+    searches: new Map(await Promise.all(searches)),
+    uses_sbd:
+      isYes(evidence.properties.get('have-watchdog')) ||
+      agents.some((agent) => agent === 'fence_sbd' || agent === 'external/sbd'),
+    uses_dlm: agents.includes('controld') || (await runsDlm()),
+  };
+}
+
+/** dlm_controld creates this directory. It may run outside Pacemaker. */
+async function runsDlm(): Promise<boolean> {
+  return await access('/sys/kernel/config/dlm/cluster').then(
+    () => true,
+    () => false,
+  );
+}
+
+async function readEnd(path: string): Promise<string> {
+  const file = await open(path);
+  try {
+    const { size } = await file.stat();
+    const buffer = Buffer.alloc(Math.min(size, limits.pacemaker_log_bytes));
+    await file.read(buffer, 0, buffer.length, size - buffer.length);
+    return buffer.toString('latin1');
+  } finally {
+    await file.close();
+  }
+}
+
+async function inspectVm(cib: Element, vm: VmSettings): Promise<VmEvidence> {
+  const has_witness = /[^\s;,]/.test(vm.environment['OCF_RESKEY_witness'] ?? '');
+  const values = has_witness ? [...(await queryAttributes(witnessAttribute(vm.id))).values()] : [];
+  const reports = values.flatMap((text) => parseWitnessReport(text) ?? []);
+  return {
+    ...{ id: vm.id, has_witness, waits: fencingWaitsOf(cib, vm.resource) },
+    unarmed_reason: reports.some(({ armed }) => armed)
+      ? undefined
+      : (reports.find(({ reason }) => reason !== null)?.reason ?? undefined),
+    // Storage that hangs must not block the command.
+    disk_wait: await bounded(`reading the domain of ${vm.id}`, diskWaitOf(vm), limits.cluster_tool_ms).catch(
+      (error: unknown) => `its disks are unknown (${messageOf(error)})`,
+    ),
+  };
+}
+
+async function diskWaitOf({ environment }: VmSettings): Promise<string | undefined> {
+  const values = readParameters(environment);
+  const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
+  const [shared] = sharedDisks(vm, replicatedDisks(vm, values));
+  return shared === undefined ? undefined : `the old primary may still write to the shared disk ${shared}`;
+}
+
+async function search(
+  client: WitnessClient,
+  voters: readonly Voter[],
+  vm: VmSettings,
+): Promise<WitnessSearch> {
+  try {
+    const key = await readWitnessKey(witnessKeyPath(readParameters(vm.environment).key));
+    const entries = voters.map(({ name }) => ({ address: name, port: undefined }));
+    const { hosts } = await findWitnessHosts(entries, voters);
+    const answers = await Promise.all(hosts.map((host) => client.ping(host, key)));
+    return { answering: hosts.filter((_, index) => answers[index]).map(({ name }) => name) };
+  } catch (error) {
+    return { key_error: messageOf(error), answering: [] };
+  }
+}

@@ -1,0 +1,50 @@
+import type { ClusterSettings } from '../doctor/settings.js';
+import type { FencingWait } from '../pacemaker/early-promotion.js';
+import type { QuorumVotes } from '../pacemaker/quorum-votes.js';
+
+export interface FenceTime {
+  /** From the loss of a node to the end of its fencing. */
+  readonly ms: number;
+  /** The number of fencings that were measured. With 0, the time is an assumption. */
+  readonly samples: number;
+}
+
+export interface VmEvidence {
+  readonly id: string;
+  /** The parameter `witness` is set. */
+  readonly has_witness: boolean;
+  /** Why the pair is not armed, if its instances report that. */
+  readonly unarmed_reason: string | undefined;
+  /** Why a promotion must wait for the fencing with any settings. */
+  readonly disk_wait: string | undefined;
+  readonly waits: readonly FencingWait[];
+}
+
+/** What the expected gap depends on. */
+export interface GapEvidence {
+  readonly settings: ClusterSettings;
+  /** The cluster properties. */
+  readonly properties: ReadonlyMap<string, string>;
+  /** Corosync's runtime configuration. */
+  readonly cmap: ReadonlyMap<string, string>;
+  readonly fence_time: FenceTime;
+  readonly vms: readonly VmEvidence[];
+}
+
+/** The result of asking all hosts that have a vote for a witness. */
+export interface WitnessSearch {
+  /** Why the key is unusable. No host was asked then. */
+  readonly key_error?: string;
+  readonly answering: readonly string[];
+}
+
+export interface TuneEvidence extends GapEvidence {
+  /** By resource. */
+  readonly searches: ReadonlyMap<string, WitnessSearch>;
+  /** Undefined without quorum. */
+  readonly votes: QuorumVotes | undefined;
+  readonly uses_sbd: boolean;
+  readonly uses_dlm: boolean;
+  /** The CPUs of this node. */
+  readonly cores: number;
+}

@@ -1,0 +1,156 @@
+// Decides what `kemari tune` changes, and predicts the gaps before and after. Pure.
+import { advisedActionLimit } from '../doctor/examine-throttle.js';
+import { timeOf, type VmSettings } from '../doctor/settings.js';
+import { EARLY_PROPERTIES, type FencingWait } from '../pacemaker/early-promotion.js';
+import { operationHazards } from '../pacemaker/hazards.js';
+import type { Advice, Change, Proposal } from './change.js';
+import { propertyChange, requiresChange, witnessChange, type Property } from './cib-changes.js';
+import type { FenceTime, GapEvidence, TuneEvidence, VmEvidence } from './evidence.js';
+import { expectedGaps, type GapInputs, type Gaps } from './gap.js';
+import { planTimers, timersOf } from './timers.js';
+import { chooseWitness } from './witness.js';
+
+export interface VmForecast {
+  readonly resource: string;
+  readonly now: Gaps;
+  /** After the changes. */
+  readonly tuned: Gaps;
+  /** Set if a witness would shorten the gaps further. */
+  readonly with_witness?: Gaps;
+}
+
+export interface Plan extends Proposal {
+  readonly fence_time: FenceTime;
+  readonly vms: readonly VmForecast[];
+}
+
+function inputsOf({ cmap, fence_time, properties, vms }: GapEvidence, vm: VmEvidence): GapInputs {
+  return {
+    timers: timersOf(cmap),
+    fencing_ms: fence_time.ms,
+    transition_delay_ms: timeOf(properties.get('transition-delay')),
+    vms: vms.length,
+    is_armed: vm.has_witness && vm.unarmed_reason === undefined,
+    waits: vm.disk_wait !== undefined || vm.waits.length > 0,
+  };
+}
+
+export function currentGaps(evidence: GapEvidence, vm: VmEvidence): Gaps {
+  return expectedGaps(inputsOf(evidence, vm));
+}
+
+function isRemovable({ cause }: FencingWait): boolean {
+  return cause === 'requires' || cause in EARLY_PROPERTIES;
+}
+
+interface VmPlan {
+  readonly vm: VmEvidence;
+  readonly settings: VmSettings;
+  /** The new value of the parameter `witness`. */
+  readonly hosts: readonly string[] | undefined;
+  readonly gets_witness: boolean;
+  /** With a witness, tune can remove every reason to wait for the fencing. */
+  readonly can_be_early: boolean;
+  readonly advice: readonly Advice[];
+}
+
+/** A parameter change must not restart the primary. */
+function reloadObstacle({ id, resource, nodes_without_reload }: VmSettings): Advice | undefined {
+  const [hazard] = operationHazards(resource);
+  if (hazard) return { refused: 'witness', ...hazard };
+  if (nodes_without_reload.length === 0) return undefined;
+  return {
+    refused: 'witness',
+    reason: `a parameter change would restart ${id} on ${nodes_without_reload.join(' and ')}`,
+    next_step: 'follow the advice of: kemari doctor',
+  };
+}
+
+function planVm(evidence: TuneEvidence, vm: VmEvidence, settings: VmSettings): VmPlan {
+  const found = vm.has_witness
+    ? undefined
+    : chooseWitness(evidence, evidence.searches.get(vm.id) ?? { answering: [] });
+  const choice = found && 'hosts' in found ? (reloadObstacle(settings) ?? found) : found;
+  const hosts = choice && 'hosts' in choice ? choice.hosts : undefined;
+  const lasting = vm.waits.filter((wait) => !isRemovable(wait));
+  const advice: Advice[] = choice && 'reason' in choice ? [choice] : [];
+  if (vm.has_witness && vm.unarmed_reason !== undefined)
+    advice.push({
+      reason: `${vm.id} is not armed: ${vm.unarmed_reason}`,
+      next_step: `kemari status ${vm.id}`,
+    });
+  if (vm.disk_wait !== undefined)
+    advice.push({
+      reason: `a failover of ${vm.id} waits for the fencing: ${vm.disk_wait}`,
+      next_step: 'only replicated disks avoid that wait; see docs/storage.md',
+    });
+  else
+    for (const { cause, reason, next_step } of lasting)
+      advice.push({ ...(cause === 'unfencing' && { refused: 'requires' }), reason, next_step });
+  return {
+    ...{ vm, settings, hosts, advice },
+    gets_witness: vm.has_witness || hosts !== undefined,
+    can_be_early: vm.disk_wait === undefined && lasting.length === 0,
+  };
+}
+
+function planProperties(
+  { properties, settings, cores }: TuneEvidence,
+  early: readonly VmPlan[],
+): Map<Property, string> {
+  const values = new Map<Property, string>();
+  const causes = new Set(early.flatMap(({ vm }) => vm.waits.map(({ cause }) => cause)));
+  for (const name of ['transition-delay', 'load-threshold'] as const)
+    if (causes.has(name)) values.set(name, EARLY_PROPERTIES[name]);
+  // The fence action takes one place in the batch.
+  const batch = Number(properties.get('batch-limit'));
+  if (batch > 0 && batch <= early.length) values.set('batch-limit', EARLY_PROPERTIES['batch-limit']);
+  const vms = settings.vms.length;
+  if ((settings.throttle.action_limit ?? 2 * cores) < vms)
+    values.set('node-action-limit', `${advisedActionLimit(vms)}`);
+  return values;
+}
+
+/** @param token_ms the value of `--token` */
+export function planTuning(evidence: TuneEvidence, token_ms?: number): Plan {
+  const plans = evidence.vms.flatMap((vm) =>
+    evidence.settings.vms.filter(({ id }) => id === vm.id).map((settings) => planVm(evidence, vm, settings)),
+  );
+  const early = plans.filter(({ gets_witness, can_be_early }) => gets_witness && can_be_early);
+  const witnesses = plans.flatMap(({ vm, hosts }) => (hosts ? [[vm.id, hosts] as const] : []));
+  const requires = early.filter(({ vm }) => vm.waits.some(({ cause }) => cause === 'requires'));
+  const properties = planProperties(evidence, early);
+  const timing = planTimers(evidence, token_ms);
+  const changes: Change[] = [
+    ...timing.changes,
+    ...[...properties].map(([name, value]) => propertyChange(name, value, evidence.properties.get(name))),
+    ...(witnesses.length > 0 ? [witnessChange(witnesses)] : []),
+    ...(requires.length > 0 ? [requiresChange(requires.map(({ settings }) => settings))] : []),
+  ];
+  const advice = [...timing.advice, ...plans.flatMap((plan) => plan.advice)];
+  const forecast = ({ vm, hosts, can_be_early }: VmPlan): VmForecast => {
+    const now = inputsOf(evidence, vm);
+    const delay_ms = now.transition_delay_ms || timeOf(properties.get('transition-delay'));
+    const tuned = { ...now, timers: timing.timers, transition_delay_ms: delay_ms, waits: !can_be_early };
+    const is_armed = now.is_armed || hosts !== undefined;
+    return {
+      resource: vm.id,
+      now: expectedGaps(now),
+      tuned: expectedGaps({ ...tuned, is_armed }),
+      ...(!is_armed && {
+        with_witness: expectedGaps({
+          ...tuned,
+          is_armed: true,
+          transition_delay_ms: delay_ms || timeOf(EARLY_PROPERTIES['transition-delay']),
+        }),
+      }),
+    };
+  };
+  return {
+    fence_time: evidence.fence_time,
+    vms: plans.map(forecast),
+    changes,
+    // Several VMs often lack the same thing.
+    advice: [...new Map(advice.map((one) => [`${one.refused ?? ''} ${one.reason}`, one])).values()],
+  };
+}

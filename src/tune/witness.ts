@@ -1,0 +1,34 @@
+// Chooses the value of the parameter `witness` from the hosts that answered. Pure.
+import type { Advice } from './change.js';
+import type { TuneEvidence, WitnessSearch } from './evidence.js';
+
+const AGAIN = 'then run kemari tune again';
+
+/** @returns the hosts, or what the administrator must do to get a witness */
+export function chooseWitness(
+  { settings: { nodes }, cmap }: TuneEvidence,
+  { key_error, answering }: WitnessSearch,
+): { readonly hosts: readonly string[] } | Advice {
+  const device = cmap.get('quorum.device.net.host');
+  // Any two nodes of a larger cluster may come to hold the copies, so each node must run a witness.
+  const needed = nodes.length > 2 ? nodes : [device ?? []].flat();
+  if (needed.length === 0)
+    return {
+      reason: 'the cluster has no third machine for a witness',
+      next_step:
+        'add a quorum device, and run a witness on its host: pcs quorum device add model net host=THIRD-HOST algorithm=ffsplit',
+    };
+  const start = (hosts: readonly string[]) =>
+    `on ${hosts.join(' and ')}, run: systemctl enable --now kemari-witness; ${AGAIN}`;
+  if (key_error !== undefined)
+    return {
+      reason: `no witness can be used: ${key_error}`,
+      next_step: `copy one witness key to all nodes${nodes.length > 2 ? '' : ` and to ${device ?? ''}`}; ${start(needed)}`,
+    };
+  const silent = needed.filter((host) => !answering.includes(host));
+  if (silent.length === 0) return { hosts: answering.filter((host) => nodes.length > 2 || host === device) };
+  return {
+    reason: `no witness answers on ${silent.join(' and ')}`,
+    next_step: `check the witness key there and UDP port 7899 in the firewall; ${start(silent)}`,
+  };
+}

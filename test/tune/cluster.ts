@@ -1,0 +1,71 @@
+// Builds the evidence of a cluster as pcs sets it up.
+import { parseXml } from '../../src/common/xml.js';
+import { readSettings } from '../../src/doctor/settings.js';
+import { fencingWaitsOf } from '../../src/pacemaker/early-promotion.js';
+import type { TuneEvidence, VmEvidence } from '../../src/tune/evidence.js';
+
+type Pairs = Readonly<Record<string, string>>;
+
+export interface Cluster extends Partial<Pick<TuneEvidence, 'votes' | 'uses_sbd' | 'uses_dlm'>> {
+  readonly nodes?: number;
+  readonly qdevice?: boolean;
+  /** The hosts whose witness answers. Default: all. */
+  readonly answering?: readonly string[];
+  readonly key_error?: string;
+  readonly cmap?: Pairs;
+  readonly properties?: Pairs;
+  readonly vms?: number;
+  readonly vm?: Partial<VmEvidence>;
+  readonly meta?: Pairs;
+  readonly clone?: Pairs;
+  readonly operations?: string;
+}
+
+const nvpairs = (pairs: Pairs = {}) =>
+  Object.entries(pairs)
+    .map(([name, value]) => `<nvpair name="${name}" value="${value}"/>`)
+    .join('');
+
+const numbered = (prefix: string, length: number) => Array.from({ length }, (_, at) => `${prefix}${at + 1}`);
+
+export function evidenceOf(cluster: Cluster = {}): TuneEvidence {
+  const { nodes = 2, qdevice = nodes === 2, vms = 1, properties = {}, key_error } = cluster;
+  const names = numbered('n', nodes);
+  const clones = numbered('vm', vms).map(
+    (id) => `<clone id="${id}-clone"><meta_attributes>${nvpairs(cluster.clone)}</meta_attributes>
+      <primitive id="${id}" provider="kemari" type="vm"><meta_attributes>${nvpairs(cluster.meta)}</meta_attributes>
+      <operations>${cluster.operations ?? ''}</operations></primitive></clone>`,
+  );
+  const cib = parseXml(`<cib><crm_config>${nvpairs(properties)}</crm_config>
+    <nodes>${names.map((name) => `<node uname="${name}"/>`).join('')}</nodes>
+    <resources>${clones.join('')}</resources></cib>`);
+  const settings = readSettings(cib);
+  const base_ms = Number(cluster.cmap?.['totem.token'] ?? 3000);
+  const token_ms = base_ms + (nodes - 2) * Number(cluster.cmap?.['totem.token_coefficient'] ?? 650);
+  const cmap = {
+    'runtime.config.totem.token': `${token_ms}`,
+    'runtime.config.totem.consensus': cluster.cmap?.['totem.consensus'] ?? `${1.2 * token_ms}`,
+    'nodelist.node.0.ring0_addr': '192.0.2.1',
+    ...(qdevice && { 'quorum.device.model': 'net', 'quorum.device.net.host': 'third' }),
+    ...cluster.cmap,
+  };
+  const total = nodes + Number(qdevice);
+  const members = names.map((name) => ({ name, votes: 1, has_device_vote: qdevice || undefined }));
+  const search =
+    key_error === undefined
+      ? { answering: cluster.answering ?? [...names, ...(qdevice ? ['third'] : [])] }
+      : { key_error, answering: [] };
+  return {
+    ...{ settings, cores: 2, fence_time: { ms: 10_000, samples: 1 } },
+    ...{ uses_sbd: cluster.uses_sbd ?? false, uses_dlm: cluster.uses_dlm ?? false },
+    properties: new Map(Object.entries(properties)),
+    cmap: new Map(Object.entries(cmap)),
+    votes: cluster.votes ?? { total, needed: Math.floor(total / 2) + 1, has_tie_breaker: false, members },
+    searches: new Map(settings.vms.map(({ id }) => [id, search])),
+    vms: settings.vms.map(({ id, resource }) => ({
+      ...{ id, has_witness: false, unarmed_reason: undefined, disk_wait: undefined },
+      waits: fencingWaitsOf(cib, resource),
+      ...cluster.vm,
+    })),
+  };
+}

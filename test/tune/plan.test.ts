@@ -1,0 +1,92 @@
+import { expect, test } from 'vitest';
+import { commandText, describePlan, examineGap } from '../../src/tune/describe.js';
+import { planTuning } from '../../src/tune/plan.js';
+import { evidenceOf, type Cluster } from './cluster.js';
+
+const PROPERTIES = { 'transition-delay': '100ms', 'load-threshold': '0%' };
+const EARLY = ['transition-delay=100ms', 'load-threshold=0%'];
+const TUNED: Cluster = {
+  ...{ properties: PROPERTIES, meta: { requires: 'quorum' }, vm: { has_witness: true } },
+  cmap: { 'totem.token': '1000', 'quorum.device.timeout': '1750' },
+};
+const SHARED_DISK: Cluster = { vm: { disk_wait: 'a shared disk' } };
+const OPERATION =
+  '<op id="start" name="start"><instance_attributes><nvpair name="a" value="b"/></instance_attributes></op>';
+
+test.for<[string, Cluster, string[], string[]]>([
+  ['a quorum device', {}, [...EARLY, 'witness="third"', 'requires=quorum'], []],
+  ['three nodes', { nodes: 3 }, [...EARLY, 'witness="n1 n2 n3"', 'requires=quorum'], []],
+  ['a tuned cluster', TUNED, [], []],
+  [
+    'ten VMs',
+    { ...TUNED, vms: 10, properties: { ...PROPERTIES, 'batch-limit': '10' } },
+    ['batch-limit=0', 'node-action-limit=32'],
+    [],
+  ],
+  ['no third machine', { qdevice: false }, [], ['no third machine']],
+  ['no key', { key_error: 'the key is missing', vms: 2 }, [], ['the key is missing']],
+  ['witnesses only on a pair', { answering: ['n1', 'n2'] }, [], ['no witness answers on third']],
+  ['a node without a witness', { nodes: 3, answering: ['n1', 'n3'] }, [], ['no witness answers on n2']],
+  ['a shared disk', SHARED_DISK, ['witness="third"'], ['a shared disk']],
+  ['notifications', { clone: { notify: 'true' } }, ['witness="third"'], ['notify=true']],
+  ['unfencing', { meta: { requires: 'unfencing' } }, ['witness="third"'], ['unfencing']],
+  ['an operation that prevents a reload', { operations: OPERATION }, [], ['restarts the primary']],
+  [
+    'an unarmed pair',
+    { ...TUNED, vm: { has_witness: true, unarmed_reason: 'no reply' } },
+    [],
+    ['not armed: no reply'],
+  ],
+])('the changes in the CIB and the advice for %s', ([, cluster, settings, reasons]) => {
+  const { changes, advice } = planTuning(evidenceOf(cluster));
+  expect(changes.flatMap(({ summary }) => /[\w-]+=(?:"[^"]*"|\S+)/.exec(summary) ?? [])).toEqual(settings);
+  expect(advice.map(({ reason }) => reason)).toEqual(
+    reasons.map((text) => expect.stringContaining(text) as string),
+  );
+});
+
+test.for<[string, Cluster, number | undefined, number[]]>([
+  ['a quorum device', {}, undefined, [18_600, 18_300, 2900, 1000]],
+  ['three nodes', { nodes: 3 }, undefined, [18_630, 18_330, 2900, 1000]],
+  ['three nodes and a short token', { nodes: 3 }, 300, [18_630, 18_330, 1360, 1000]],
+  ['no third machine', { qdevice: false }, undefined, [17_200, 16_900, 12_800, 12_500]],
+  ['a shared disk', SHARED_DISK, undefined, [18_600, 18_300, 12_800, 1000]],
+  ['SBD', { uses_sbd: true }, undefined, [18_600, 18_300, 8700, 1000]],
+  ['a witness alone', { vm: { has_witness: true } }, undefined, [18_600, 1000, 2900, 1000]],
+  ['a tuned cluster', TUNED, undefined, [2900, 1000, 2900, 1000]],
+])('the gaps of both nodes, now and tuned, for %s', ([, cluster, token_ms, expected]) => {
+  const gaps = planTuning(evidenceOf(cluster), token_ms).vms.flatMap(({ now, tuned }) => [now, tuned]);
+  expect(gaps.flatMap(({ primary, secondary }) => [primary.total_ms, secondary.total_ms])).toEqual(expected);
+});
+
+test('the undo commands restore earlier values and delete new ones', () => {
+  const cluster = {
+    ...TUNED,
+    properties: { 'load-threshold': '70%' },
+    meta: { requires: 'fencing' },
+    vm: {},
+  };
+  expect(planTuning(evidenceOf(cluster)).changes.flatMap(({ undo }) => undo.map(commandText))).toEqual([
+    'crm_attribute --type crm_config --name transition-delay --delete',
+    'crm_attribute --type crm_config --name load-threshold --update 70%',
+    'crm_resource --resource vm1 --force --delete-parameter witness',
+    'crm_resource --resource vm1 --meta --force --set-parameter requires --parameter-value fencing',
+  ]);
+});
+
+test('without a third machine, the text shows what a witness would gain', () => {
+  expect(describePlan(planTuning(evidenceOf({ qdevice: false }))).slice(0, 5)).toEqual([
+    'Expected gap of vm1',
+    '  Loss of the primary',
+    '    now             17.2 s  (detection 6.6 s, fencing 10 s, promotion 0.6 s)',
+    '    tuned           12.8 s  (detection 2.2 s, fencing 10 s, promotion 0.6 s)',
+    '    with a witness   2.9 s  (detection 2.2 s, promotion 0.7 s)',
+  ]);
+});
+
+test('doctor has one finding for all VMs, and none without a VM', () => {
+  expect(examineGap(evidenceOf({ ...TUNED, vms: 2 })).map(({ says }) => says)).toEqual([
+    'clients wait about 3.1 s if a primary fails, and 1 s if a secondary fails; see: kemari tune',
+  ]);
+  expect(examineGap(evidenceOf({ vms: 0 }))).toEqual([]);
+});
