@@ -1,5 +1,7 @@
 import type { Command, CommandGroup } from './commands/command.js';
 
+const COLUMNS = 80;
+
 /** The command's name and positional arguments, in the notation of yargs. */
 export function usageOf({ name, arguments: positionals = [] }: Command): string {
   return [name, ...positionals.map((one) => (one.required ? `<${one.name}>` : `[${one.name}]`))].join(' ');
@@ -7,15 +9,26 @@ export function usageOf({ name, arguments: positionals = [] }: Command): string 
 
 /** The text of `kemari --help`. It fits a terminal of 80 columns and 24 lines. */
 export function overview(groups: readonly CommandGroup[], commands: readonly Command[]): string {
-  const names = (listed: readonly Command[]) => listed.map(({ name }) => name).join('  ');
   const actions = commands.filter(({ kind }) => kind === 'action');
   const width = Math.max(...groups.map(({ title }) => title.length));
+  const row = ({ title, commands: listed }: CommandGroup) => {
+    const lines = [`  ${title.padEnd(width)}`];
+    for (const { name } of listed) {
+      const line = lines.pop() ?? '';
+      lines.push(
+        ...(`${line}  ${name}`.length <= COLUMNS
+          ? [`${line}  ${name}`]
+          : [line, ' '.repeat(width + 4) + name]),
+      );
+    }
+    return lines;
+  };
   return [
     'Usage: kemari COMMAND [OPTIONS]',
     'Keeps a virtual machine and its TCP connections running when its host fails.',
     '',
     'Commands:',
-    ...groups.map((group) => `  ${group.title.padEnd(width)}  ${names(group.commands)}`),
+    ...groups.flatMap(row),
     '',
     'OCF actions, which Pacemaker runs as ocf:kemari:vm:',
     `  ${actions.map(({ name }) => name).join(' ')}`,
