@@ -5,6 +5,7 @@
 //! deadlocks and livelocks where paths join.
 
 use std::collections::{HashMap, VecDeque};
+use std::hash::Hash;
 
 use stateright::Model;
 
@@ -13,15 +14,38 @@ use super::action::Action;
 use super::properties::has_service;
 use super::state::State;
 
+/// A model that separates its new failures from the steps that a fair run eventually takes.
+pub trait Fair: Model<State: Copy + Eq + Hash, Action: Copy> {
+    fn steps(&self, state: &Self::State, actions: &mut Vec<Self::Action>);
+    fn events(&self, state: &Self::State, actions: &mut Vec<Self::Action>);
+}
+
+impl Fair for Cluster {
+    fn steps(&self, state: &State, actions: &mut Vec<Action>) {
+        Self::steps(self, state, actions);
+    }
+
+    fn events(&self, state: &State, actions: &mut Vec<Action>) {
+        Self::events(self, state, actions);
+    }
+}
+
 /// All reachable states, each with the action that first reached it and its failure-free predecessors.
-pub struct Graph {
-    states: Vec<State>,
-    reached: Vec<Option<(u32, Action)>>,
+pub struct Graph<M: Model> {
+    states: Vec<M::State>,
+    reached: Vec<Option<(u32, M::Action)>>,
     predecessors: Vec<Vec<u32>>,
 }
 
-impl Graph {
-    pub fn of(cluster: &Cluster) -> Self {
+impl Graph<Cluster> {
+    /// The shortest path to a state from which service cannot recover.
+    pub fn path_to_no_service(&self) -> Option<(Vec<Action>, State)> {
+        self.path_to_dead_end(has_service)
+    }
+}
+
+impl<M: Fair> Graph<M> {
+    pub fn of(cluster: &M) -> Self {
         let mut graph = Self {
             states: Vec::new(),
             reached: Vec::new(),
@@ -63,9 +87,9 @@ impl Graph {
 
     fn add(
         &mut self,
-        numbers: &mut HashMap<State, u32>,
-        state: State,
-        reached: Option<(u32, Action)>,
+        numbers: &mut HashMap<M::State, u32>,
+        state: M::State,
+        reached: Option<(u32, M::Action)>,
     ) -> u32 {
         let number = u32::try_from(self.states.len()).expect("states are counted in 32 bits");
         numbers.insert(state, number);
@@ -79,20 +103,23 @@ impl Graph {
         self.states.len()
     }
 
-    /// The shortest path to a state from which service cannot recover.
-    pub fn path_to_no_service(&self) -> Option<(Vec<Action>, State)> {
-        let mut leads_to_service: Vec<bool> = self.states.iter().map(has_service).collect();
+    /// The shortest path to a state from which no fair steps lead to `goal`.
+    pub fn path_to_dead_end(
+        &self,
+        goal: fn(&M::State) -> bool,
+    ) -> Option<(Vec<M::Action>, M::State)> {
+        let mut leads_to_goal: Vec<bool> = self.states.iter().map(goal).collect();
         let mut open: Vec<usize> = (0..self.states.len())
-            .filter(|&number| leads_to_service[number])
+            .filter(|&number| leads_to_goal[number])
             .collect();
         while let Some(number) = open.pop() {
             for &from in &self.predecessors[number] {
-                if !std::mem::replace(&mut leads_to_service[from as usize], true) {
+                if !std::mem::replace(&mut leads_to_goal[from as usize], true) {
                     open.push(from as usize);
                 }
             }
         }
-        let lost = leads_to_service.iter().position(|leads| !leads)?;
+        let lost = leads_to_goal.iter().position(|leads| !leads)?;
         let mut path = Vec::new();
         let mut at = lost;
         while let Some((from, action)) = self.reached[at] {
