@@ -43,10 +43,9 @@ function describeChange({ summary, benefit, risk, other_resources }: Change, ind
   ];
 }
 
-const REFUSED: Readonly<Record<Change['id'], string>> = {
+const REFUSED: Readonly<Record<NonNullable<Advice['refused']>, string>> = {
   witness: 'Refused to set the witness',
   requires: 'Refused to set requires=quorum',
-  property: 'Refused to set a property',
   token: "Refused to change Corosync's timers",
   'quorum-device': "Refused to change the quorum device's timeout",
 };

@@ -1,11 +1,12 @@
 // Chooses Corosync's timers and the timeout of the quorum device. Pure.
 import type { Advice, Change, CommandLine, Proposal } from './change.js';
 import type { TuneEvidence } from './evidence.js';
+import { RELOAD, linksOf, pingObstacle, pingTimerChanges } from './ping-timers.js';
 
 /** Corosync's own default before version 3.1. */
 export const DEFAULT_TOKEN_MS = 1000;
-/** Corosync rejects a token below about 130 ms. */
-export const TOKEN_RANGE_MS = { min: 200, max: 60_000 } as const;
+/** With a shorter token, Corosync would expel a node before knet has left a failed link. */
+export const TOKEN_RANGE_MS = { min: 300, max: 60_000 } as const;
 
 /** The defaults of corosync.conf(5) and corosync-qdevice(8). */
 const COROSYNC = { token_ms: 3000, coefficient_ms: 650, retransmits: 4, join_ms: 50, device_ms: 10_000 };
@@ -60,9 +61,6 @@ export function planTimers(evidence: TuneEvidence, requested_ms: number | undefi
   };
 }
 
-/** A reload derives knet's ping timers from the previous token. This second reload derives them from the new one. */
-const RELOAD: CommandLine = ['corosync-cfgtool', '-R'];
-
 function planToken(evidence: TuneEvidence, requested_ms: number | undefined): TimerPlan {
   const { cmap, settings } = evidence;
   const now = timersOf(cmap);
@@ -72,9 +70,10 @@ function planToken(evidence: TuneEvidence, requested_ms: number | undefined): Ti
   const coefficient_ms = numberOf(cmap, 'totem.token_coefficient', COROSYNC.coefficient_ms);
   const token_ms = base_ms + (nodes > SMALL_CLUSTER_NODES ? (nodes - 2) * coefficient_ms : 0);
   const derived_ms = Math.round(CONSENSUS_FACTOR * token_ms);
+  const mayBeShort = nodes === 2 && (token_ms >= DEFAULT_TOKEN_MS || linksOf(cmap).length < 2);
   const keepsConsensus =
     cmap.has('totem.consensus') &&
-    (now.consensus_ms === derived_ms || (nodes === 2 && now.consensus_ms < derived_ms));
+    (now.consensus_ms === derived_ms || (mayBeShort && now.consensus_ms < derived_ms));
   const timers = { ...now, token_ms, consensus_ms: keepsConsensus ? now.consensus_ms : derived_ms };
   const isShorter = token_ms + timers.consensus_ms < now.token_ms + now.consensus_ms;
   const isSame = token_ms === now.token_ms && timers.consensus_ms === now.consensus_ms;
@@ -83,6 +82,7 @@ function planToken(evidence: TuneEvidence, requested_ms: number | undefined): Ti
   const obstacle =
     clusterObstacle(evidence) ??
     totemObstacle(cmap, timers) ??
+    pingObstacle(cmap, token_ms, timers.consensus_ms) ??
     (requested_ms === undefined ? deliberateToken(configured_ms) : undefined);
   if (obstacle) return { timers: now, changes: [], advice: [{ refused: 'token', ...obstacle }] };
 
@@ -100,12 +100,13 @@ function planToken(evidence: TuneEvidence, requested_ms: number | undefined): Ti
     benefit: `Corosync detects a failed node after ${token_ms + timers.consensus_ms} ms instead of ${now.token_ms + now.consensus_ms} ms.`,
     risk: `A node whose Corosync or network stalls for that long is fenced.${token_ms < DEFAULT_TOKEN_MS ? ' This token needs physical hosts and a network that only Corosync uses.' : ''}`,
     other_resources: 'The same detection time applies to all resources.',
+    // A reload derives knet's ping timers from the previous token, so a second one must follow that of pcs.
     commands: [update(options.map(([name, value]) => `${name}=${value}`)), RELOAD],
     undo: [update(options.map(([name]) => `${name}=${cmap.get(`totem.${name}`) ?? ''}`)), RELOAD],
     without_pcsd: `in the totem section of /etc/corosync/corosync.conf on every node, ${edits.join(', ')}; then run this twice on one node: ${RELOAD.join(' ')}`,
     expected: { 'runtime.config.totem.token': token_ms },
   };
-  return { timers, changes: [change], advice: [] };
+  return { timers, changes: [...pingTimerChanges(cmap, token_ms), change], advice: [] };
 }
 
 function clusterObstacle({ uses_sbd, uses_dlm, votes, settings }: TuneEvidence): Advice | undefined {
@@ -146,16 +147,7 @@ function totemObstacle(cmap: Cmap, { token_ms, consensus_ms }: Timers): Advice |
       reason: `corosync.conf sets ${name}, which may not fit a token of ${token_ms} ms`,
       next_step: `remove it, then run kemari tune again: pcs cluster config update totem ${name}=`,
     };
-  // With several links, knet must leave a failed link before the token expires.
-  const links = [...cmap.keys()].flatMap((key) => /^nodelist\.node\.0\.ring(\d)_addr$/.exec(key)?.[1] ?? []);
-  const ping = (link: string, timer: string) => totem(`interface.${link}.knet_ping_${timer}`);
-  const slow = links.find((link) => ping(link, 'interval') + ping(link, 'timeout') >= token_ms);
-  if (links.length < 2 || slow === undefined) return undefined;
-  return {
-    reason: `the ping timers of link ${slow} are too long for a token of ${token_ms} ms: a failure of that link could fence a node`,
-    next_step:
-      'remove knet_ping_interval and knet_ping_timeout from /etc/corosync/corosync.conf on every node, then run: corosync-cfgtool -R',
-  };
+  return undefined;
 }
 
 function deliberateToken(configured_ms: number): Advice | undefined {

@@ -65,6 +65,7 @@ const SLOW_PING = {
   'totem.interface.0.knet_ping_interval': '500',
   'totem.interface.0.knet_ping_timeout': '2000',
 };
+const TWO_LINKS = { 'nodelist.node.0.ring1_addr': '192.0.2.9' };
 const HEURISTICS = { 'quorum.device.heuristics.mode': 'on' };
 
 test.for<[string, Cluster, string[], string]>([
@@ -81,12 +82,7 @@ test.for<[string, Cluster, string[], string]>([
   ],
   ['a long join timeout', { cmap: { 'totem.join': '1500' } }, ['token'], 'sets join'],
   ['slow pings on the only link', { cmap: SLOW_PING }, [], ''],
-  [
-    'slow pings on one of two links',
-    { cmap: { ...SLOW_PING, 'nodelist.node.0.ring1_addr': '192.0.2.9' } },
-    ['token'],
-    'link 0',
-  ],
+  ['slow pings on one of two links', { cmap: { ...SLOW_PING, ...TWO_LINKS } }, ['token'], 'link 0'],
   ['a device without a vote', { votes: votes(2, true, false) }, ['quorum-device'], 'does not vote'],
   ['a device with most votes', { votes: votes(3, true, true) }, ['quorum-device'], 'lose quorum'],
   ['heuristics', { cmap: HEURISTICS }, ['quorum-device'], 'after 875 ms'],
@@ -101,4 +97,23 @@ test.for<[string, Cluster, string[], string]>([
   expect(advice.map((one) => one.refused)).toEqual(refused);
   expect(advice[0]?.reason ?? '').toContain(reason);
   expect(changes.filter(({ id }) => refused.includes(id))).toEqual([]);
+});
+
+test.for<[string, Cluster, number, number[]]>([
+  ['the default token', { cmap: TWO_LINKS }, 1000, []],
+  ['two links', { cmap: TWO_LINKS }, 300, [200, 380, 200, 380]],
+  ['one link', {}, 999, [750, 1500]],
+  ['a link that has its own', { cmap: SLOW_PING }, 300, []],
+])('the ping timers that precede the token for %s', ([, cluster, token_ms, expected]) => {
+  const { changes } = planTimers(evidenceOf(cluster), token_ms);
+  const before = changes.slice(
+    0,
+    changes.findIndex(({ id }) => id === 'token'),
+  );
+  expect(before.flatMap((change) => Object.values(change.expected ?? {}))).toEqual(expected);
+});
+
+test('a short token is refused if only some links have ping timers', () => {
+  const cmap = { ...TWO_LINKS, 'totem.interface.0.knet_ping_timeout': '400' };
+  expect(planTimers(evidenceOf({ cmap }), 300).advice).toMatchObject([{ refused: 'token' }]);
 });

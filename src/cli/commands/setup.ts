@@ -125,7 +125,9 @@ export const setupCommands: readonly Command[] = [
     description:
       "Show how long the clients of each VM wait after the loss of either node, and list the changes that shorten this gap: a witness, Corosync's timers, the timeout of the quorum device, cluster properties and a meta attribute. Changes that are unsafe for this cluster are refused.",
     kind: 'operator',
-    options: [{ name: 'token', value: 'MS', summary: "Corosync's token timeout (default: 1000)" }],
+    options: [
+      { name: 'token', value: 'MS', summary: "Corosync's token timeout, from 300 to 60000 (default: 1000)" },
+    ],
     switches: [
       { name: 'apply', summary: 'Make the changes on the running cluster, and print how to undo them' },
       { name: 'json', summary: 'Print one JSON object' },

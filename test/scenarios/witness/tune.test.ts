@@ -15,6 +15,7 @@ const FENCE_DURATION_S = 4;
 const WAIT = { timeout_ms: 90_000, interval_ms: 250 };
 const DEFAULT_TIMERS = { token: 3000, consensus: 3600, pings: [750, 1500, 750, 1500], device: 10_000 };
 const TUNED_TIMERS = { token: 1000, consensus: 1200, pings: [250, 500, 250, 500], device: 1750 };
+const SHORT_TIMERS = { token: 300, consensus: 360, pings: [200, 380, 200, 380], device: 1250 };
 const TUNED_SETTINGS = [
   'load-threshold=0%',
   'requires=quorum',
@@ -92,11 +93,16 @@ test('tune changes a running cluster, and its undo commands restore it', async (
   expect(await settings()).toEqual([]);
 
   const { exit_code, stdout } = await tune('n1', '--apply');
-  console.log(stdout);
   expect(exit_code).toBe(0);
   await expectTimers(TUNED_TIMERS);
   expect(await settings()).toEqual(TUNED_SETTINGS);
   expect((await report('n2', '--apply')).changes).toEqual([]);
+
+  const short = await report('n2', '--apply', '--token', '300');
+  expect(short.errors).toEqual([]);
+  await expectTimers(SHORT_TIMERS);
+  await runAll(short.undo);
+  await expectTimers(TUNED_TIMERS);
 
   await runAll(stdout.split('To undo the changes, run:\n').slice(1));
   await expectTimers(DEFAULT_TIMERS);
@@ -115,7 +121,6 @@ test('tune and doctor take the fence time from the last fencing', async () => {
   await guest.lab.power.crash(guest.other(primary));
   await guest.state(primary, ['solo'], WAIT.timeout_ms);
   const { fence_time } = await report(primary);
-  console.log(fence_time);
   expect(fence_time.samples).toBe(1);
   // Pacemaker 2.1.5 records whole seconds.
   expect(fence_time.ms).toBeGreaterThan(1000 * (FENCE_DURATION_S - 1));
