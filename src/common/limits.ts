@@ -157,6 +157,8 @@ export const limits = {
   cib_hold_detection_ms: 15_000,
   /** How long they wait after a promotion that preceded the fencing. Pacemaker starts the other promotions meanwhile. */
   cib_hold_promotion_ms: 5_000,
+  /** An armed replica that has waited this long for the fencing is worth a warning. */
+  late_promotion_ms: 5_000,
   /** Interval of the guest's announcements until the old primary is fenced. */
   announce_ms: 2_000,
   /** Interval for checking that the replica's QEMU responds. */

@@ -74,7 +74,13 @@ export function decideArming(evidence: ArmingEvidence): ArmingStep {
     const isReady = peerStage === 'bound' && evidence.witness_hears_peer;
     return isReady && showsCopy(evidence, 'replica', own.generation) ? advance('armed') : NOTHING;
   }
-  if (hasConsent(evidence, own, engine)) return advance('released');
+  if (hasNoPeerCopy(evidence, own, engine)) return advance('released');
+  // An interrupted promotion has left a later generation in state.json. The peer must not start the same one.
+  if (evidence.generation > own.generation) return NOTHING;
+  const hasGivenUp =
+    theirs?.generation === own.generation &&
+    (peerStage === undefined || peerStage === 'retired' || peerStage === 'released');
+  if (hasGivenUp) return advance('released');
   if (own.stage !== 'retired' && mustStop) return advance('retired');
   return own.stage === 'bound' && peerStage === 'armed' ? advance('armed') : NOTHING;
 }
@@ -100,20 +106,17 @@ function showsCopy({ peer_state }: ArmingEvidence, role: NodeState['role'], gene
   return peer_state?.role === role && peer_state.generation === generation;
 }
 
-/** Whether the peer has not started a later generation with the grant, and never will. */
-function hasConsent(
-  { theirs, peer_state }: ArmingEvidence,
+/** Whether the peer has lost its copy without having started a later generation. */
+function hasNoPeerCopy(
+  { peer_state }: ArmingEvidence,
   own: NonNullable<ArmingEvidence['own']>,
   engine: PairEngine,
 ): boolean {
-  const hasGivenUp =
-    theirs?.generation === own.generation &&
-    (theirs.ticket !== own.ticket || theirs.stage === 'retired' || theirs.stage === 'released');
   const hasNoCopy =
     peer_state?.generation === own.generation &&
     (peer_state.role === 'secondary' || peer_state.role === 'stopped');
   // A node that has used the grant refuses this generation.
   const isReplaced =
     engine.state === 'protected' && engine.peer.connected && engine.peer.engine_id !== own.peer_engine_id;
-  return hasGivenUp || hasNoCopy || isReplaced;
+  return hasNoCopy || isReplaced;
 }

@@ -125,3 +125,11 @@ test('a node that has started a later generation never publishes its consent', (
     step('primary', 'armed', 'retired', { engine: engineOf('primary', { state: 'solo', generation: 8 }) }),
   ).toBe('forget');
 });
+
+test('a node whose promotion was interrupted gives no consent while its peer has the guest', () => {
+  const interrupted = { generation: 8, has_trouble: true };
+  expect(step('secondary', 'armed', 'retired', interrupted)).toBe('nothing');
+  expect(step('secondary', 'armed', undefined, { ...interrupted, peer_state: nodeState('stopped') })).toBe(
+    'released',
+  );
+});

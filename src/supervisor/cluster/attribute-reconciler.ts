@@ -32,6 +32,11 @@ export class AttributeReconciler {
     return this.#wanted ?? null;
   }
 
+  /** No write is pending. */
+  get isSettled(): boolean {
+    return this.#work === undefined;
+  }
+
   want(value: string | null): void {
     if (value !== this.#wanted) this.#renewing = false;
     this.#wanted = value;

@@ -167,6 +167,7 @@ export class Promoter {
   ): Promise<void> {
     const [session, { stateStore }, { tickets }] = [this.#state.requireSession(), this.#parts, this.#witness];
     if (unfenced === undefined) {
+      this.#witness.reportLatePromotion();
       const resume = () => resumeGuest(session, stateStore, begun, timeoutMs);
       // A primary that has handed the guest over cannot use the grant.
       await (engine.state === 'in-sync' ? tickets.withGrant('proven', resume) : resume());

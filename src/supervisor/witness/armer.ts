@@ -245,6 +245,7 @@ export class Armer {
     if (!settings || 'problem' in settings) return;
     // The peer must not take an earlier value of the node state attribute for this node's consent.
     await this.#parts.disk.settle(limits.cluster_tool_ms);
+    if (!this.#parts.disk.isSettled) return;
     const taken = await takeTicket(this.#tickets.client, settings, this.#parts.launch, step, engine);
     this.#obstacle = typeof taken === 'string' ? taken : undefined;
     if (typeof taken === 'string') return;

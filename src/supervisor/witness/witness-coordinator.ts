@@ -70,6 +70,17 @@ export class WitnessCoordinator {
     return wasBound;
   }
 
+  /** Warns if Pacemaker has kept an armed replica waiting until the primary was fenced. */
+  reportLatePromotion(): void {
+    const { own, heartbeat } = this.tickets;
+    const waited_ms = own?.stage === 'armed' ? (heartbeat?.view?.peer_silent_ms ?? 0) : 0;
+    if (waited_ms >= limits.late_promotion_ms && this.#parts.launch.shared_disks.length === 0)
+      this.#parts.log.warn(
+        { waited_ms },
+        'the pair was armed, but the promotion waited for the fencing: run kemari tune',
+      );
+  }
+
   /** Whether this node reaches most of the votes, so that the lost peer cannot have it fenced. */
   async reachesMajority(): Promise<boolean> {
     const [{ own, client }, { settings }] = [this.tickets, this.armer];
