@@ -5,6 +5,7 @@ import { UsageError, parseArguments } from './arguments.js';
 import { DENSITY } from './density/measure.js';
 import { KVM } from './kvm/measure.js';
 import { NAMES } from './measures/all.js';
+import { OUTAGE } from './outage/run.js';
 import { FIELDS } from './report/fields.js';
 import { FULL, QUICK } from './settings.js';
 import { SITE } from './site/run.js';
@@ -17,6 +18,7 @@ const MEASURES = {
   cluster: CLUSTER.map(({ name }) => name),
   density: DENSITY.map(({ name }) => name),
   kvm: KVM.map(({ name }) => name),
+  outage: OUTAGE,
   site: SITE.map(({ name }) => name),
   versus: VERSUS,
   xen: XEN.map(({ name }) => name),
@@ -26,6 +28,7 @@ describe('benchmark arguments', () => {
   test('defaults to the full engine benchmark with text output', () => {
     expect(parseArguments([], MEASURES)).toEqual({
       ...{ settings: FULL, quick: false, json: false, subject: 'engine', only: [], sync_mode: undefined },
+      ...{ skip: [], pacemaker: '2.1' },
     });
   });
 
@@ -40,7 +43,11 @@ describe('benchmark arguments', () => {
         only: ['echo', 'redis'],
         sync_mode: 'event',
       },
+      ...{ skip: [], pacemaker: '2.1' },
     });
+    expect(
+      parseArguments(['--skip', 'outage-fast', '--pacemaker', '3.0', '--outage'], MEASURES),
+    ).toMatchObject({ subject: 'outage', skip: ['outage-fast'], pacemaker: '3.0' });
     expect(parseArguments(['--json', '--agent'], MEASURES)).toMatchObject({ json: true, subject: 'agent' });
     expect(parseArguments(['--only', 'cluster-move', '--cluster'], MEASURES)).toMatchObject({
       ...{ subject: 'cluster', only: ['cluster-move'] },
@@ -60,6 +67,9 @@ describe('benchmark arguments', () => {
     [['--versus', '--only', 'echo'], /--only needs one of: versus-echo, versus-differing, .*colo/],
     [['--versus', '--sync-mode', 'event'], /--versus cannot be combined with --sync-mode/],
     [['--agent', '--sync-mode', 'event'], /--agent cannot be combined with --sync-mode/],
+    [['--outage', '--skip', 'echo'], /--skip needs one of: outage-secondary/],
+    [['--outage', '--pacemaker', '3'], /--pacemaker needs one of: 2.1, 3.0/],
+    [['--cluster', '--pacemaker', '3.0'], /--skip and --pacemaker need --outage/],
     [['--sync-mode', 'colo'], /--sync-mode needs one of: event, interval, adaptive/],
   ])('rejects %j with a usage error', (args, sentence) => {
     expect(() => parseArguments(args, MEASURES)).toThrow(sentence);

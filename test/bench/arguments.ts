@@ -1,11 +1,14 @@
-// The command line: npm run bench [-- --agent|--cluster|--density|--kvm|--site|--versus|--xen] [--quick] [--json] [--only NAME]... [--sync-mode MODE]
+// The command line: npm run bench [-- --agent|--cluster|--density|--kvm|--outage|--site|--versus|--xen] [--quick] [--json] [--only NAME]... [--sync-mode MODE]
+// With --outage also: [--skip NAME]... [--pacemaker 2.1|3.0]
 import { FULL, QUICK, QUICK_VERSUS, type Settings } from './settings.js';
 
 export const SYNC_MODES = ['event', 'interval', 'adaptive'] as const;
 export type SyncMode = (typeof SYNC_MODES)[number];
+const PACEMAKER_VERSIONS = ['2.1', '3.0'];
 
-/** Selects protection overhead, agent overhead, failover time, many VMs, KVM event counts, the conditions of a real site, the comparison with peers or the pause on Xen. */
-export type Subject = 'engine' | 'agent' | 'cluster' | 'density' | 'kvm' | 'site' | 'versus' | 'xen';
+/** Selects protection overhead, agent overhead, failover time, many VMs, KVM event counts, the effect of tuning, the conditions of a real site, the comparison with peers or the pause on Xen. */
+export type Subject =
+  'engine' | 'agent' | 'cluster' | 'density' | 'kvm' | 'outage' | 'site' | 'versus' | 'xen';
 
 export interface Arguments {
   readonly settings: Settings;
@@ -14,6 +17,10 @@ export interface Arguments {
   readonly subject: Subject;
   /** The benchmarks to run. An empty list selects all. */
   readonly only: readonly string[];
+  /** The parts of `--outage` to leave out. */
+  readonly skip: readonly string[];
+  /** The version on the nodes of `--outage`. */
+  readonly pacemaker: string;
   /** The checkpoint mode, or undefined for the engine's default. */
   readonly sync_mode: SyncMode | undefined;
 }
@@ -29,6 +36,8 @@ export function parseArguments(
   measures: Readonly<Record<Subject, readonly string[]>>,
 ): Arguments {
   const only: (string | undefined)[] = [];
+  const skip: (string | undefined)[] = [];
+  let pacemaker: string | undefined;
   let quick = false;
   let json = false;
   let subject: Subject = 'engine';
@@ -47,25 +56,42 @@ export function parseArguments(
     else if (word === '--cluster') subject = 'cluster';
     else if (word === '--density') subject = 'density';
     else if (word === '--kvm') subject = 'kvm';
+    else if (word === '--outage') subject = 'outage';
     else if (word === '--site') subject = 'site';
     else if (word === '--versus') subject = 'versus';
     else if (word === '--xen') subject = 'xen';
     else if (word === '--only') only.push(left.shift());
+    else if (word === '--skip') skip.push(left.shift());
+    else if (word === '--pacemaker') pacemaker = oneOf(word, left.shift(), PACEMAKER_VERSIONS);
     else if (word === '--sync-mode') {
       const value = oneOf(word, left.shift(), SYNC_MODES);
       sync_mode = SYNC_MODES.find((mode) => mode === value);
     } else {
       throw new UsageError(
-        `unknown argument ${word}; usage: npm run bench [-- --quick] [--json] [--only NAME]... [--sync-mode MODE] [--agent|--cluster|--density|--kvm|--site|--versus|--xen]`,
+        `unknown argument ${word}; usage: npm run bench [-- --quick] [--json] [--only NAME]... [--skip NAME]... [--pacemaker VERSION] [--sync-mode MODE] [--agent|--cluster|--density|--kvm|--outage|--site|--versus|--xen]`,
       );
     }
   }
   if (subject !== 'engine' && sync_mode !== undefined) {
     throw new UsageError(`--${subject} cannot be combined with --sync-mode`);
   }
+  if (subject !== 'outage' && (skip.length > 0 || pacemaker !== undefined)) {
+    throw new UsageError('--skip and --pacemaker need --outage');
+  }
+  const skipped = skip.map((name) => oneOf('--skip', name, measures[subject]));
   const names = only.map((name) => oneOf('--only', name, measures[subject]));
   const short = subject === 'versus' ? QUICK_VERSUS : QUICK;
-  return { settings: quick ? short : FULL, quick, json, subject, only: names, sync_mode };
+  const settings = quick ? short : FULL;
+  return {
+    settings,
+    quick,
+    json,
+    subject,
+    only: names,
+    skip: skipped,
+    pacemaker: pacemaker ?? '2.1',
+    sync_mode,
+  };
 }
 
 /** Returns whether the named benchmark is selected. */

@@ -1,6 +1,7 @@
 // npm run bench [-- --quick] [--json] [--only NAME] [--sync-mode MODE]: protection overhead.
 // npm run bench -- --agent [--quick] [--json] [--only NAME]: agent overhead.
 // npm run bench -- --cluster [--quick] [--json] [--only NAME]: failover and switchover downtime.
+// npm run bench -- --outage [--quick] [--json] [--only NAME] [--skip NAME] [--pacemaker 3.0]: the gap before and after kemari tune.
 // npm run bench -- --kvm [--quick] [--json] [--only NAME]: KVM events per checkpoint.
 // npm run bench -- --versus [--quick] [--json] [--only NAME]: comparison with COLO and VirtualDomain.
 // npm run bench -- --density [--quick] [--json] [--only NAME]: the cost of idle VMs, and concurrent initial syncs.
@@ -24,6 +25,7 @@ import { DENSITY } from './density/measure.js';
 import { KVM } from './kvm/measure.js';
 import { measureKvm, rerunInHostVm } from './kvm/run.js';
 import { NAMES } from './measures/all.js';
+import { OUTAGE, measureOutage } from './outage/run.js';
 import { evaluate, measuresOf } from './report/fields.js';
 import { plot } from './report/plot.js';
 import { checkpointsTable, detailsTable, pausesTable, spreadsTable, targetsTable } from './report/table.js';
@@ -44,6 +46,7 @@ const MEASURES: Readonly<Record<Subject, readonly string[]>> = {
   cluster: CLUSTER.map(({ name }) => name),
   density: DENSITY.map(({ name }) => name),
   kvm: KVM.map(({ name }) => name),
+  outage: OUTAGE,
   site: SITE.map(({ name }) => name),
   versus: VERSUS,
   xen: XEN.map(({ name }) => name),
@@ -121,6 +124,7 @@ async function report({ results, failures }: Run): Promise<void> {
     quick: wanted.quick,
     rounds: wanted.settings.rounds,
     sync_mode: wanted.sync_mode ?? 'default',
+    ...(wanted.subject === 'outage' ? { pacemaker: wanted.pacemaker } : {}),
     accel: accel ?? null,
     host_vm: isInHostVm(),
     processors: cpus().length,
@@ -145,6 +149,7 @@ async function report({ results, failures }: Run): Promise<void> {
 async function measure(): Promise<Run> {
   if (wanted.subject === 'cluster') return await measureCluster(CLUSTER, wanted, reporter);
   if (wanted.subject === 'density') return await measureCluster(DENSITY, wanted, reporter);
+  if (wanted.subject === 'outage') return await measureOutage(wanted, reporter);
   if (wanted.subject === 'agent') {
     const lab = await reporter.wait('start a two-node cluster', Lab.up());
     place = lab;

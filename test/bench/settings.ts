@@ -36,6 +36,11 @@ export interface Settings {
   readonly density_guests: number;
   /** The sampling period for idle VMs. It must be a multiple of the supervisor's longest interval, 30 s. */
   readonly density_idle_ms: number;
+  /** Rounds of each outage case with Corosync's default timers, about 30 s each. */
+  readonly outage_default_rounds: number;
+  /** Rounds of each outage case with one VM after tuning, about 20 s each. */
+  readonly outage_rounds: number;
+  readonly outage_ten_vms_rounds: number;
 }
 
 export const FULL: Settings = {
@@ -59,6 +64,9 @@ export const FULL: Settings = {
   xen_checkpoints: 5,
   density_guests: 10,
   density_idle_ms: 120_000,
+  outage_default_rounds: 3,
+  outage_rounds: 16,
+  outage_ten_vms_rounds: 4,
 };
 
 /** Takes under three minutes on two idle cores. Rounds are short so that a brief slowdown affects only one. */
@@ -81,6 +89,9 @@ export const QUICK: Settings = {
   xen_checkpoints: 3,
   density_guests: 10,
   density_idle_ms: 30_000,
+  outage_default_rounds: 1,
+  outage_rounds: 2,
+  outage_ten_vms_rounds: 2,
 };
 
 /** `--versus` has many contenders, so it takes fewer rounds. They are longer, because COLO can take 0.1 s per reply. */

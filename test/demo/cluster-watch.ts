@@ -15,7 +15,7 @@ const MILESTONES: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** Parses a Corosync or Pacemaker timestamp: local time with milliseconds and no year. */
-function stamp_ms(line: string): number {
+export function stamp_ms(line: string): number {
   const match = /^(\w{3} +\d+) (\d\d:\d\d:\d\d\.\d+)/.exec(line);
   return match ? Date.parse(`${match[1] ?? ''} ${new Date().getFullYear()} ${match[2] ?? ''}`) : NaN;
 }

@@ -77,6 +77,11 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
         return withGuests(HOST_VM.packages, ['build', 'host-vm-xen'], HOST_VM.memory_mib);
       // Ten small guests, each with two instances.
       if (args.includes('--density')) return withGuests(CLUSTER, ['build'], 7000);
+      if (args.includes('--outage')) {
+        return args.includes('3.0')
+          ? withGuests(bootstrap, ['build', 'debian-13'], 7000)
+          : withGuests([...CLUSTER, ...QUORUM_DEVICE], ['build'], 7000);
+      }
       // A protected Debian guest of 1 GiB, its replica, and an unprotected guest.
       const memory_mib = 4600;
       if (args.includes('--site')) {

@@ -1,4 +1,5 @@
 // npm run bench -- --cluster: measures failover and switchover downtime, and counts false failovers under CPU load.
+import { availableParallelism } from 'node:os';
 import { quantile } from 'simple-statistics';
 import type { Lab } from '../../lab/lab.js';
 import type { LabOptions } from '../../lab/settings.js';
@@ -70,9 +71,10 @@ async function measureMoves(settings: Settings, results: Results): Promise<void>
   });
 }
 
-/** Runs two busy loops. Throws unless they use more than half a CPU in total. */
-async function spin(lab: Lab, span_ms: number): Promise<void> {
-  const line = `while :; do :; done & while :; do :; done & sleep ${span_ms / 1000}; kill %1 %2; wait; times`;
+/** Runs a busy loop for each CPU. Throws unless they use more than half a CPU in total. */
+export async function spin(lab: Lab, span_ms: number): Promise<void> {
+  const loops = 'while :; do :; done & '.repeat(availableParallelism());
+  const line = `${loops}sleep ${span_ms / 1000}; kill $(jobs -p); wait; times`;
   const times = await lab.client.run(['bash', '-c', line], { timeout_ms: span_ms + 30_000 });
   // The second line reports the CPU time of the shell's children.
   const [, minutes = NaN, seconds = NaN] = (/\n(\d+)m([\d.]+)s/.exec(times) ?? []).map(Number);

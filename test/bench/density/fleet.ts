@@ -91,7 +91,7 @@ export class Fleet {
 }
 
 /** @throws if the guest is not protected */
-function placementOf(status: ClusterStatus, guest: ProtectedGuest): Placement {
+export function placementOf(status: ClusterStatus, guest: ProtectedGuest): Placement {
   const { resource } = guest;
   const stateOn = (node: string | undefined) =>
     status.attributes.find((one) => one.node === node && one.name === statusAttribute(resource))?.value;

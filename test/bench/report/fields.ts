@@ -1,5 +1,6 @@
 // The benchmark metrics and their targets. A target for a time or a rate is always relative to a figure of the same run.
 import { DENSITY_FIELDS, DENSITY_FIELD_NAMES } from '../density/fields.js';
+import { OUTAGE_FIELDS, OUTAGE_FIELD_NAMES } from '../outage/fields.js';
 import { SITE_FIELDS, SITE_FIELD_NAMES } from '../site/fields.js';
 import { RATIOS, VERSUS_FIELDS, VERSUS_FIELD_NAMES } from '../versus/fields.js';
 import { XEN_FIELDS, XEN_FIELD_NAMES } from '../xen/fields.js';
@@ -76,6 +77,7 @@ export const FIELD_NAMES = [
   'kvm_srcu_ioctls',
   'failover_three_nodes_ratio',
   ...DENSITY_FIELD_NAMES,
+  ...OUTAGE_FIELD_NAMES,
   ...SITE_FIELD_NAMES,
   ...VERSUS_FIELD_NAMES,
   ...XEN_FIELD_NAMES,
@@ -308,6 +310,7 @@ export const FIELDS: readonly Field[] = [
     target: { most: 1.5 },
   },
   ...DENSITY_FIELDS,
+  ...OUTAGE_FIELDS,
   ...SITE_FIELDS,
   ...VERSUS_FIELDS,
   ...XEN_FIELDS,

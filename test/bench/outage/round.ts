@@ -1,0 +1,63 @@
+// One round of the outage benchmark: a node loses power, is fenced and boots again.
+import { readFile } from 'node:fs/promises';
+import { stamp_ms } from '../../demo/cluster-watch.js';
+import { waitFor } from '../../lab/wait-for.js';
+import { OTHER, WAIT, type OutageCluster } from './cluster.js';
+import { outageOf, type Outage } from './figures.js';
+
+/** These replies must follow the fencing, so that the measurement includes a gap that the fencing ends. */
+const REPLIES_AFTER_FENCING = 3;
+
+export interface Round extends Outage {
+  readonly victim_was_dc: boolean;
+  /** One line for the report. */
+  readonly summary: string;
+}
+
+/** Returns the outage of the slowest guest. The cluster must be ready. */
+export async function cutPower(cluster: OutageCluster, victim: string): Promise<Round> {
+  const { lab, traffics } = cluster;
+  const survivors = lab.nodes.filter((node) => node !== victim);
+  await cluster.placeOther(victim);
+  const { dc, instances } = await lab.status(victim);
+  const primaries = instances.filter(({ node, role }) => node === victim && role === 'Promoted').length;
+
+  const cut_ms = Date.now();
+  await lab.power.crash(victim);
+  // Until the fencing has ended, the benchmark starts no process that would compete with the failover.
+  const { time_ms: fenced_ms } = await waitFor(
+    `${victim} to be fenced`,
+    async () =>
+      (await lab.events()).find((one) => one.event === 'off' && one.node === victim && one.time_ms > cut_ms),
+    { ...WAIT, interval_ms: 100 },
+  );
+  await Promise.all(traffics.map((traffic) => traffic.answered(REPLIES_AFTER_FENCING)));
+  const outages = traffics.map(({ answers }) => outageOf(answers.list, cut_ms, fenced_ms));
+  const gap_ms = Math.max(...outages.map((one) => one.gap_ms));
+  const waited = outages.some((one) => one.waited);
+
+  const other_ms = await waitFor(
+    `${OTHER} to start again`,
+    () => startOfOther(cluster, survivors, cut_ms),
+    WAIT,
+  );
+  if (other_ms < fenced_ms) throw new Error(`${OTHER} started before ${victim} was fenced`);
+  // Pacemaker has recorded the fencing, so the node need not wait for its boot delay.
+  await lab.power.on(victim);
+
+  const after = (time_ms: number) => `${(time_ms / 1000).toFixed(2)} s`;
+  const summary =
+    `gap ${after(gap_ms)}, fenced after ${after(fenced_ms - cut_ms)}${waited ? ', WAITED' : ''}; ` +
+    `${victim} (${victim === dc ? 'DC' : 'not DC'}, ${primaries} of ${traffics.length} primaries) ` +
+    `lost power at ${new Date(cut_ms).toTimeString().slice(0, 8)}.${String(cut_ms % 1000).padStart(3, '0')}`;
+  return { gap_ms, waited, victim_was_dc: victim === dc, summary };
+}
+
+/** The time of the first start of the resource `OTHER` after `from_ms`. */
+async function startOfOther({ lab }: OutageCluster, nodes: readonly string[], from_ms: number) {
+  const logs = await Promise.all(
+    nodes.map((node) => readFile(lab.onDisk(node, '/var/log/pacemaker/pacemaker.log'), 'utf8')),
+  );
+  const starts = logs.join('').match(new RegExp(`^.*Result of start operation for ${OTHER} `, 'gm')) ?? [];
+  return starts.map(stamp_ms).find((time_ms) => time_ms > from_ms);
+}

@@ -1,0 +1,234 @@
+// npm run bench -- --outage: measures the gap after a power failure, before and after `kemari tune --apply`.
+import type { Reporter } from '../../demo/reporter.js';
+import type { LabOptions } from '../../lab/settings.js';
+import type { Arguments } from '../arguments.js';
+import { spin } from '../cluster/measure.js';
+import { Results } from '../report/results.js';
+import type { Run } from '../run.js';
+import { messagesOf } from '../runner.js';
+import type { Settings } from '../settings.js';
+import { OutageCluster } from './cluster.js';
+import type { Case } from './fields.js';
+import { recordSeries, type Outage, type Series } from './figures.js';
+import { cutPower, type Round } from './round.js';
+
+interface Layout {
+  readonly name: string;
+  readonly title: string;
+  readonly options: LabOptions;
+  /** The part that only this layout runs. */
+  readonly last_part: Part;
+}
+
+const LAYOUTS: readonly Layout[] = [
+  { name: 'outage-qdevice', title: 'two nodes', options: { qdevice: true }, last_part: 'outage-ten-vms' },
+  { name: 'outage-three-nodes', title: 'three nodes', options: { nodes: 3 }, last_part: 'outage-fast' },
+];
+const PARTS = [
+  'outage-secondary',
+  'outage-primary',
+  'outage-fast',
+  'outage-ten-vms',
+  'outage-saturation',
+] as const;
+type Part = (typeof PARTS)[number];
+const LAYOUT_NAMES = LAYOUTS.map(({ name }) => name);
+
+/** The names for `--only` and `--skip`. */
+export const OUTAGE: readonly string[] = [...PARTS, ...LAYOUT_NAMES];
+
+const MANY_GUESTS = 10;
+/** With these limits, the losses of a primary on Pacemaker 3.0 add up to 20. */
+const ROUNDS_MAX_ON_3_0 = { outage_rounds: 6, outage_ten_vms_rounds: 2 };
+
+export async function measureOutage(wanted: Arguments, reporter: Reporter): Promise<Run> {
+  return new OutageRun(wanted, reporter).run();
+}
+
+class OutageRun {
+  readonly #wanted: Arguments;
+  readonly #settings: Settings;
+  readonly #reporter: Reporter;
+  readonly #results = new Results();
+  readonly #failures: string[] = [];
+  readonly #series: Series[] = [];
+  readonly #afterSaturation: Outage[] = [];
+
+  constructor(wanted: Arguments, reporter: Reporter) {
+    this.#wanted = wanted;
+    this.#reporter = reporter;
+    const isLimited = wanted.pacemaker === '3.0' && !wanted.quick;
+    this.#settings = { ...wanted.settings, ...(isLimited ? ROUNDS_MAX_ON_3_0 : {}) };
+  }
+
+  async run(): Promise<Run> {
+    const layouts = LAYOUTS.filter(({ name }) => this.#selects(name, LAYOUT_NAMES));
+    for (const layout of layouts) {
+      const parts = (['outage-secondary', 'outage-primary', layout.last_part] as const).filter((part) =>
+        this.#selects(part),
+      );
+      await this.#attempt(layout.title, parts, () =>
+        this.#on(layout, '', (cluster) => this.#compare(cluster, layout.title, parts)),
+      );
+    }
+    if (layouts.length > 0 && this.#selects('outage-saturation'))
+      await this.#attempt('CPU saturation', ['outage-saturation'], () => this.#saturate(layouts));
+    recordSeries(this.#results, this.#series, this.#afterSaturation);
+    return { results: this.#results, failures: this.#failures };
+  }
+
+  /** `--only` restricts the parts and the layouts independently. */
+  #selects(name: string, group: readonly string[] = PARTS): boolean {
+    const { only, skip } = this.#wanted;
+    return !skip.includes(name) && (only.includes(name) || !only.some((one) => group.includes(one)));
+  }
+
+  async #attempt(title: string, parts: readonly Part[], work: () => Promise<void>): Promise<void> {
+    if (parts.length === 0) return;
+    this.#reporter.title(title);
+    try {
+      await work();
+    } catch (error) {
+      const reason = messagesOf(error);
+      this.#reporter.say(reason);
+      this.#failures.push(`${title}: ${reason}`);
+      for (const part of parts) this.#results.missing(part, reason);
+    }
+  }
+
+  #on({ name, options }: Layout, suffix: string, work: (cluster: OutageCluster) => Promise<void>) {
+    const { pacemaker } = this.#wanted;
+    const debian = pacemaker === '3.0' ? 'trixie' : undefined;
+    this.#reporter.say('starting a cluster with one guest');
+    return OutageCluster.with(`${name}${suffix}-${pacemaker}`, { ...options, debian }, work);
+  }
+
+  async #compare(cluster: OutageCluster, title: string, parts: readonly Part[]): Promise<void> {
+    const settings = this.#settings;
+    const before_ms: number[] = [];
+    for (let index = 0; index < settings.outage_default_rounds; index += 1) {
+      // Without a witness, both losses wait for the same detection and the same fencing.
+      const round = await lose(cluster, index % 2 === 0 ? 'primary' : 'secondary');
+      this.#reporter.say(`before ${index + 1}/${settings.outage_default_rounds}: ${round.summary}`);
+      before_ms.push(round.gap_ms);
+    }
+    this.#results.record(`${title}, before: gap`, 'ms', before_ms);
+    const [first] = await cluster.ready();
+    this.#results.accel = (await first?.guest.engine(first.primary))?.accel;
+
+    const measure = async (name: Case, count: number, round: (index: number) => Promise<Round>) => {
+      const predicted_ms = await cluster.predicted_ms(name === 'secondary' ? name : 'primary');
+      this.#reporter.say(`${name}: kemari tune predicts ${(predicted_ms / 1000).toFixed(2)} s`);
+      const rounds: Round[] = [];
+      this.#series.push({ case: name, cluster: title, before_ms, predicted_ms, rounds });
+      while (rounds.length < count) {
+        const result = await round(rounds.length);
+        rounds.push(result);
+        await this.#report(cluster, `${name} ${rounds.length}/${count}`, result);
+      }
+      return rounds;
+    };
+    const losePrimaries = async (name: Case) => {
+      const count = settings.outage_rounds;
+      const rounds = await measure(name, count, (index) => losePrimary(cluster, index, count));
+      if (new Set(rounds.map(({ victim_was_dc }) => victim_was_dc)).size < 2)
+        this.#failures.push(`${title}, ${name}: the rounds did not cover both the DC and another node`);
+    };
+
+    if (parts.includes('outage-secondary')) {
+      await cluster.useWitness(true);
+      await measure('secondary', settings.outage_default_rounds, () => lose(cluster, 'secondary'));
+      await cluster.ready();
+      // tune must find the witness itself.
+      await cluster.useWitness(false);
+    }
+    if (parts.includes('outage-primary')) {
+      await cluster.tune();
+      await losePrimaries('primary');
+    }
+    if (parts.includes('outage-fast')) {
+      await cluster.tune('--token', '300');
+      await losePrimaries('fast');
+    }
+    if (parts.includes('outage-ten-vms')) {
+      await this.#reporter.wait(`boot ${MANY_GUESTS} guests`, cluster.growTo(MANY_GUESTS));
+      await cluster.tune();
+      await measure('ten_vms', settings.outage_ten_vms_rounds, (index) => loseManyPrimaries(cluster, index));
+    }
+  }
+
+  /** Starts a tuned cluster of each layout. They share one period of saturation. */
+  async #saturate(layouts: readonly Layout[], clusters: readonly OutageCluster[] = []): Promise<void> {
+    const next = layouts[clusters.length];
+    if (next)
+      return this.#on(next, '-saturation', async (cluster) => {
+        await cluster.tune();
+        await cluster.ready();
+        await this.#saturate(layouts, [...clusters, cluster]);
+      });
+    const before = await countIncidents(clusters);
+    const { contention_ms } = this.#settings;
+    const [{ lab }] = clusters as [OutageCluster];
+    await this.#reporter.wait(`saturate the CPUs for ${contention_ms / 1000} s`, spin(lab, contention_ms));
+    for (const cluster of clusters) await cluster.ready();
+    const after = await countIncidents(clusters);
+    this.#results.figure('outage_saturation_fencings', after.fencings - before.fencings);
+    this.#results.figure('outage_saturation_resyncs', after.resyncs - before.resyncs);
+    // The load average is still high, and Pacemaker's throttle follows it.
+    for (const cluster of clusters) {
+      const round = await lose(cluster, 'primary');
+      this.#afterSaturation.push(round);
+      await this.#report(cluster, 'after the saturation', round);
+    }
+  }
+
+  async #report(cluster: OutageCluster, label: string, { summary, waited }: Round): Promise<void> {
+    this.#reporter.say(`${label}: ${summary}`);
+    if (!waited) return;
+    await cluster.keepLogs();
+    this.#reporter.say(`the logs are in ${cluster.logs}`);
+  }
+}
+
+async function lose(cluster: OutageCluster, role: 'primary' | 'secondary'): Promise<Round> {
+  const [placement] = await cluster.ready();
+  return cutPower(cluster, placement?.[role] ?? '');
+}
+
+/** The survivor of a round usually becomes both the DC and the primary. Every third round first separates the two. */
+async function losePrimary(cluster: OutageCluster, index: number, count: number): Promise<Round> {
+  if (cluster.lab.nodes.length > 2 && (index === 0 || index === Math.ceil(count / 2))) {
+    await cluster.ready();
+    await cluster.limitInstances(index > 0);
+  }
+  const placements = await cluster.ready();
+  const { dc } = await cluster.lab.status('n1');
+  const misplaced = placements.filter((one) => (index % 3 === 1 ? one.primary : one.secondary) === dc);
+  if (misplaced.length === 0) return cutPower(cluster, placements[0]?.primary ?? '');
+  await cluster.switchOver(misplaced);
+  return lose(cluster, 'primary');
+}
+
+/** An even round has half of the primaries on each node. It leaves them all on the victim of the next round. */
+async function loseManyPrimaries(cluster: OutageCluster, index: number): Promise<Round> {
+  if (index % 2 === 1) return lose(cluster, 'primary');
+  const placements = await cluster.ready();
+  const { dc } = await cluster.lab.status('n1');
+  const [victim = ''] = cluster.lab.nodes.filter((node) => node !== dc);
+  const [here, there] = [true, false].map((isHere) =>
+    placements.filter(({ primary }) => (primary === victim) === isHere),
+  );
+  const half = placements.length / 2;
+  await cluster.switchOver([...(here ?? []).slice(half), ...(there ?? []).slice(half)]);
+  await cluster.ready();
+  return cutPower(cluster, victim);
+}
+
+async function countIncidents(clusters: readonly OutageCluster[]) {
+  const events = (await Promise.all(clusters.map(({ lab }) => lab.events()))).flat();
+  const logs = await Promise.all(clusters.flatMap(({ guests }) => guests.map((one) => one.supervisorLogs())));
+  return {
+    fencings: events.filter(({ event }) => event === 'off').length,
+    resyncs: logs.join('').split('"state":"syncing"').length - 1,
+  };
+}
