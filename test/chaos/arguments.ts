@@ -2,6 +2,7 @@
 import yargs from 'yargs';
 import { adminStepOf } from './admin/plan.js';
 import { faultsNamed } from './plan.js';
+import { witnessFaultsNamed } from './witness/plan.js';
 
 export interface Arguments {
   readonly seed: number;
@@ -18,6 +19,8 @@ export interface Arguments {
   readonly admin: boolean;
   /** Runs the faults with sync_mode=compare. */
   readonly compare: boolean;
+  /** Runs the faults of a cluster with a witness. */
+  readonly witness: boolean;
   readonly pacemaker: '2.1' | '3.0';
   readonly json: boolean;
 }
@@ -57,6 +60,11 @@ export async function parseArguments(words: readonly string[]): Promise<Argument
         describe: 'create the VM with sync_mode=compare and flush=memory',
         default: false,
       },
+      witness: {
+        type: 'boolean',
+        describe: 'add a witness and its faults; --disk then defaults to replicated',
+        default: false,
+      },
       pacemaker: {
         type: 'string',
         choices: ['2.1', '3.0'] as const,
@@ -65,7 +73,9 @@ export async function parseArguments(words: readonly string[]): Promise<Argument
       },
       json: { type: 'boolean', describe: 'print the result as JSON on the last line', default: false },
     })
-    .check(({ seed, minutes, steps, from, fault, admin, compare, disk }) => {
+    .check(({ seed, minutes, steps, from, fault, admin, compare, witness, disk }) => {
+      if (witness && (admin || compare))
+        throw new Error('--witness cannot be combined with --admin or --compare');
       if (compare && (admin || disk === 'shared'))
         throw new Error('--compare cannot be combined with --admin or --disk shared');
       if (!Number.isSafeInteger(seed) || seed < 0 || seed > 100_000)
@@ -74,7 +84,8 @@ export async function parseArguments(words: readonly string[]): Promise<Argument
       if (steps !== undefined && (!Number.isSafeInteger(steps) || steps < 1))
         throw new Error('--steps must be a positive integer');
       if (!Number.isSafeInteger(from) || from < 1) throw new Error('--from must be a positive integer');
-      if (admin ? !adminStepOf(seed, 1, fault) : faultsNamed(fault, compare).length === 0)
+      const faults = witness ? witnessFaultsNamed(fault) : faultsNamed(fault, compare);
+      if (admin ? !adminStepOf(seed, 1, fault) : faults.length === 0)
         throw new Error(`--fault: no step name contains "${fault}"`);
       return true;
     })
@@ -85,6 +96,7 @@ export async function parseArguments(words: readonly string[]): Promise<Argument
       'check database durability across 100 power failures',
     )
     .example('$0 --admin --pacemaker 3.0 --steps 50', 'run 50 faults and pcs commands on Pacemaker 3.0')
+    .example('$0 --witness --steps 100', 'run every fault of a cluster with a witness at least once')
     .strict()
     .version(false)
     .parse();

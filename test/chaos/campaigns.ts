@@ -1,4 +1,4 @@
-// The two kinds of chaos run: faults only, and faults mixed with administration.
+// The kinds of chaos run: faults only, faults mixed with administration, and faults with a witness.
 import type { ProtectedGuest } from '../scenarios/protected-guest.js';
 import { adminStepOf } from './admin/plan.js';
 import { AdminSession, DISK_MIB_PER_MINUTE } from './admin/session.js';
@@ -6,6 +6,8 @@ import type { Arguments } from './arguments.js';
 import { injectFaultWithWrites, shutDownAndCheckDisk } from './databases.js';
 import { injectFault, type Outcome } from './inject.js';
 import { planOf } from './plan.js';
+import { witnessStepOf } from './witness/plan.js';
+import { WitnessSession } from './witness/session.js';
 
 export interface Campaign {
   step(number: number): { name: string; holds_ms: number; inject: () => Promise<Outcome> };
@@ -50,6 +52,20 @@ export async function adminCampaign(guest: ProtectedGuest, wanted: Arguments): P
     step(number) {
       const step = adminStepOf(seed, number, fault);
       if (!step) throw new Error(`--fault: too few step names contain "${fault}"`);
+      return { name: step.fault.name, holds_ms: step.holds_ms, inject: () => session.run(step) };
+    },
+    finish: () => session.finish(),
+  };
+}
+
+export async function witnessCampaign(
+  guest: ProtectedGuest,
+  { seed, disk = 'replicated', fault }: Arguments,
+): Promise<Campaign> {
+  const session = await WitnessSession.start(guest, disk);
+  return {
+    step(number) {
+      const step = witnessStepOf(seed, number, fault);
       return { name: step.fault.name, holds_ms: step.holds_ms, inject: () => session.run(step) };
     },
     finish: () => session.finish(),

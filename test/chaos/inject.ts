@@ -15,6 +15,8 @@ export interface Outcome {
   /** From the fault until the guest was protected again. */
   readonly protected_after_ms: number;
   readonly moved: boolean;
+  /** What else the step has observed. */
+  readonly remarks?: readonly string[];
 }
 
 /** The delay between requests, and the number of replies that show that the guest is running. */
@@ -34,6 +36,21 @@ export interface FaultTiming {
   readonly is_planned?: boolean;
 }
 
+/** The checks that depend on the cluster. */
+export interface Checks {
+  /** Waits for a sign of recovery without running commands, which would take CPU time from the cluster. */
+  recovering?(): Promise<unknown>;
+  /** Waits until the cluster has recovered, and returns the name of the primary. */
+  recovered(): Promise<string>;
+  /** Starts the detection of split brain. */
+  detect(): Promise<{ check(): Promise<unknown> }>;
+}
+
+const defaultChecks = (guest: ProtectedGuest): Checks => ({
+  recovered: () => guest.protected(),
+  detect: () => SplitBrainDetector.since(guest),
+});
+
 const TIMEOUT_MS = 180_000;
 
 /**
@@ -44,12 +61,18 @@ export async function injectFault(
   guest: ProtectedGuest,
   fault: Fault,
   timing: FaultTiming,
+  checks = defaultChecks(guest),
 ): Promise<Outcome> {
   const primary = await guest.protected();
   const { interval_us } = timing.pace ?? FULL_SPEED;
   const traffic = await Traffic.start(guest.lab, { address: guest.address, interval_us });
   try {
-    return await injectAndVerify({ guest, primary, secondary: guest.other(primary), traffic }, fault, timing);
+    return await injectAndVerify(
+      { guest, primary, secondary: guest.other(primary), traffic },
+      fault,
+      timing,
+      checks,
+    );
   } finally {
     // The guest has one counter, so leftover traffic would look like lost replies in the next test.
     void traffic.stop().catch(() => undefined);
@@ -60,10 +83,11 @@ async function injectAndVerify(
   context: FaultContext,
   fault: Fault,
   { holds_ms, rest_ms = 0, pace = FULL_SPEED, is_planned = false }: FaultTiming,
+  checks: Checks,
 ): Promise<Outcome> {
   const { guest, primary, traffic } = context;
   const { lab } = guest;
-  const detector = await SplitBrainDetector.since(guest);
+  const detector = await checks.detect();
   await sleep(rest_ms);
   const began_ms = Date.now();
   try {
@@ -76,9 +100,10 @@ async function injectAndVerify(
   }
   await fault.end?.(context);
   if (!fault.mayReboot) await traffic.answered(pace.replies, TIMEOUT_MS);
+  await checks.recovering?.();
   if (!is_planned) await fencingFinished(lab, TIMEOUT_MS);
   await (is_planned ? lab.idle(lab.nodes[0] ?? '') : lab.settled(TIMEOUT_MS));
-  const now = await guest.protected();
+  const now = await checks.recovered();
   const protected_after_ms = Date.now() - began_ms;
   if (fault.mayReboot) await Traffic.guestIsUp(lab, guest.address);
   else await traffic.answered(pace.replies);

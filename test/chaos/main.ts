@@ -4,9 +4,10 @@ import { percentilesOf } from '../lab/traffic/answers.js';
 import { ProtectedGuest } from '../scenarios/protected-guest.js';
 import { ADMIN_CLUSTER } from './admin/cluster.js';
 import { parseArguments } from './arguments.js';
-import { adminCampaign, faultCampaign } from './campaigns.js';
+import { adminCampaign, faultCampaign, witnessCampaign } from './campaigns.js';
 import type { Outcome } from './inject.js';
 import { writeStory } from './timeline.js';
+import { WITNESS_CLUSTER } from './witness/cluster.js';
 
 /** More steps than can run in a day. */
 const STEPS_MAX = 9999;
@@ -21,6 +22,7 @@ const {
   fault,
   admin,
   compare,
+  witness,
   pacemaker,
   json,
 } = wanted;
@@ -31,13 +33,15 @@ const command = [
   `npm run chaos -- --seed ${seed}`,
   ...(admin ? ['--admin'] : []),
   ...(compare ? ['--compare'] : []),
+  ...(witness ? ['--witness'] : []),
   ...(pacemaker === '2.1' ? [] : [`--pacemaker ${pacemaker}`]),
   ...(disk === undefined ? [] : [`--disk ${disk}`]),
   ...(fault === '' ? [] : [`--fault ${JSON.stringify(fault)}`]),
 ].join(' ');
 console.log(`seed ${seed}; to reproduce, run: ${command}`);
 const debian = pacemaker === '3.0' ? 'trixie' : undefined;
-const guest = await ProtectedGuest.hosts({ ...(admin && ADMIN_CLUSTER), own_clocks: true, debian });
+const cluster = { ...(admin && ADMIN_CLUSTER), ...(witness && WITNESS_CLUSTER) };
+const guest = await ProtectedGuest.hosts({ ...cluster, own_clocks: true, debian });
 const run = { interrupted: false };
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
   process.on(signal, () => {
@@ -50,7 +54,7 @@ let failure: { step: number; fault: string; log: string } | undefined;
 /** The part of the run that is in progress, for the report of a failure. */
 let current = { step: from, name: 'setup', title: 'setup', began_ms: Date.now() };
 try {
-  const campaign = await (admin ? adminCampaign : faultCampaign)(guest, wanted);
+  const campaign = await (admin ? adminCampaign : witness ? witnessCampaign : faultCampaign)(guest, wanted);
   for (let number = from; Date.now() < end_ms && number <= last; number += 1) {
     const { name, holds_ms, inject } = campaign.step(number);
     const duration = holds_ms > 0 ? `, for ${(holds_ms / 1000).toFixed(1)} s` : '';
@@ -62,9 +66,9 @@ try {
     };
     const outcome = await inject();
     outcomes.push(outcome);
-    console.log(
-      `${current.title}: ${outcome.gap_ms} ms downtime, protected after ${(outcome.protected_after_ms / 1000).toFixed(1)} s`,
-    );
+    const { gap_ms, protected_after_ms, remarks = [] } = outcome;
+    const times = `${gap_ms} ms downtime, protected after ${(protected_after_ms / 1000).toFixed(1)} s`;
+    console.log(`${current.title}: ${[times, ...remarks].join(', ')}`);
   }
   current = { ...current, name: 'final check', title: 'final check' };
   const summary = await campaign.finish();

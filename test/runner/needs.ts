@@ -61,10 +61,10 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
     case 'chaos': {
       const line = ` ${args.join(' ')}`;
       const images = [
-        ...(line.includes(' --disk') ? ['guest-disk'] : []),
+        ...(/ --(disk|witness)/.test(line) ? ['guest-disk'] : []),
         ...(/ --pacemaker[ =]3/.test(line) ? ['debian-13'] : []),
       ];
-      const quorum = line.includes(' --admin') ? QUORUM_DEVICE : [];
+      const quorum = / --(admin|witness)/.test(line) ? QUORUM_DEVICE : [];
       return withGuests([...(images.length > 0 ? bootstrap : CLUSTER), ...quorum], ['build', ...images]);
     }
     case 'bench': {

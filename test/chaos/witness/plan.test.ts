@@ -1,0 +1,25 @@
+import { expect, test } from 'vitest';
+import { witnessFaultsNamed, witnessStepOf } from './plan.js';
+
+const NAMES = witnessFaultsNamed('').map(({ name }) => name);
+
+const roundOf = (seed: number, round: number) =>
+  NAMES.map((_, index) => witnessStepOf(seed, round * NAMES.length + index + 1).fault.name);
+
+test('each round runs every fault once, in an order that the seed determines', () => {
+  const [first, second] = [roundOf(17, 0), roundOf(17, 1)];
+  expect(new Set(first)).toEqual(new Set(NAMES));
+  expect(new Set(second).size).toBe(NAMES.length);
+  expect(second).not.toEqual(first);
+  expect(roundOf(17, 0)).toEqual(first);
+  expect(roundOf(18, 0)).not.toEqual(first);
+});
+
+test('100 steps cover every fault', () => {
+  expect(NAMES.length).toBeLessThanOrEqual(100);
+});
+
+test('a name restricts the rounds to its faults', () => {
+  for (let number = 1; number < 10; number += 1)
+    expect(witnessStepOf(17, number, 'third machine').fault.name).toContain('third machine');
+});

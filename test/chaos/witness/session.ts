@@ -1,0 +1,120 @@
+// Runs the steps of `--witness` while the databases keep writing.
+import { readFile } from 'node:fs/promises';
+import type { Witness } from '../../lab/kemari/witness.js';
+import { Partitions } from '../../lab/partitions.js';
+import { hasVote } from '../../lab/qnetd.js';
+import { waitFor } from '../../lab/wait-for.js';
+import { OutputMonitor } from '../../scenarios/output-monitor.js';
+import type { DiskMode, ProtectedGuest } from '../../scenarios/protected-guest.js';
+import { ignoreErrors, type Fault } from '../fault.js';
+import { injectFault, type Checks, type Outcome } from '../inject.js';
+import { Writers } from '../writers.js';
+import { createArmedGuest } from './cluster.js';
+import type { WitnessStep } from './plan.js';
+import { WAIT } from './steps.js';
+
+/** The pauses leave CPU time for the cluster, and limit the growth of the disk. */
+const PACE = { interval_us: 20_000, replies: 5 };
+const WRITE_PAUSE_S = 0.15;
+
+/** Supervisor log fields that show the use of the witness, and their descriptions. */
+const USES = {
+  '"before_fencing":true': 'promoted before the fencing',
+  '"proof":"witness"': 'unprotected by grant',
+} as const;
+
+export class WitnessSession {
+  readonly #guest: ProtectedGuest;
+  readonly #disk: DiskMode;
+  readonly #witness: Witness;
+  readonly #writers: Writers;
+  #late_frames = 0;
+
+  private constructor(guest: ProtectedGuest, disk: DiskMode, witness: Witness, writers: Writers) {
+    this.#guest = guest;
+    this.#disk = disk;
+    this.#witness = witness;
+    this.#writers = writers;
+  }
+
+  static async start(guest: ProtectedGuest, disk: DiskMode): Promise<WitnessSession> {
+    const witness = await createArmedGuest(guest, disk);
+    return new WitnessSession(guest, disk, witness, await Writers.start(guest, disk, WRITE_PAUSE_S));
+  }
+
+  async run({ fault, holds_ms }: WitnessStep): Promise<Outcome> {
+    const guest = this.#guest;
+    const more = { witness: this.#witness, partitions: new Partitions(guest.lab), disk: this.#disk };
+    const step: Fault = {
+      ...fault,
+      begin: (context) => fault.begin({ ...context, ...more }),
+      end: async (context) => fault.end?.({ ...context, ...more }),
+    };
+    const is_planned = fault.isHarmless === true;
+    const before = { uses: await this.#uses(), late_frames: this.#late_frames };
+    const pair = is_planned && (await this.#describePair());
+    const outcome = await injectFault(guest, step, { holds_ms, pace: PACE, is_planned }, this.#checks());
+    await this.#writers.check(fault.mayReboot === true);
+    if (pair !== false) await this.#assertUnchanged(pair);
+    const uses = [...(await this.#uses())].filter(([use, count]) => count > (before.uses.get(use) ?? 0));
+    const remarks = uses.map(([use]): string => use);
+    if (this.#disk === 'shared' && remarks.includes(USES['"before_fencing":true']))
+      throw new Error('the guest has a shared disk, but was promoted before the fencing');
+    const late_frames = this.#late_frames - before.late_frames;
+    return {
+      ...outcome,
+      remarks: late_frames > 0 ? [...remarks, `${late_frames} late duplicates`] : remarks,
+    };
+  }
+
+  async finish(): Promise<string> {
+    const uses = [...(await this.#uses())].map(([use, count]) => `${count} times ${use}`);
+    return [await this.#writers.finish(), ...uses, `${this.#late_frames} late duplicates`].join('; ');
+  }
+
+  #checks(): Checks {
+    const guest = this.#guest;
+    const { lab } = guest;
+    return {
+      // `recovered` reports the reason if the pair does not arm.
+      recovering: () => ignoreErrors(waitFor('arming', () => this.#logsShowArmed(), WAIT)),
+      recovered: async () => {
+        // Without the third vote, the next step would be a second fault.
+        for (const node of lab.nodes)
+          await waitFor(`the vote for ${node}`, () => hasVote(lab.node(node)), WAIT);
+        return (await guest.armed()).primary;
+      },
+      detect: async () => {
+        const monitor = await OutputMonitor.start(guest);
+        return { check: async () => (this.#late_frames += (await monitor.check()).late_frames) };
+      },
+    };
+  }
+
+  async #logsShowArmed(): Promise<boolean> {
+    const { lab, resource } = this.#guest;
+    const read = (node: string) => readFile(lab.onDisk(node, `/var/log/kemari/${resource}.log`), 'utf8');
+    const logs = await Promise.all(lab.nodes.map(read));
+    return logs.every((log) => log.lastIndexOf('"witness":"armed') > log.lastIndexOf('"witness":"not armed'));
+  }
+
+  /** Counts each use of the witness since the start of the run. */
+  async #uses(): Promise<ReadonlyMap<string, number>> {
+    const logs = await this.#guest.supervisorLogs();
+    return new Map(Object.entries(USES).map(([field, use]) => [use, logs.split(field).length - 1]));
+  }
+
+  /** Describes what a harmless fault must not change. */
+  async #describePair(): Promise<string> {
+    const describe = async (node: string) => {
+      const { role, engine_id, generation } = await this.#guest.engine(node);
+      return `${node} is ${role} with engine ${engine_id} in generation ${generation}`;
+    };
+    return (await Promise.all(this.#guest.lab.nodes.map(describe))).join(', ');
+  }
+
+  async #assertUnchanged(before: string): Promise<void> {
+    const after = await this.#describePair();
+    if (after !== before) throw new Error(`the fault disturbed the pair. Before: ${before}. After: ${after}`);
+  }
+}
