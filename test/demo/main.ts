@@ -2,7 +2,7 @@
 import { Lab } from '../lab/lab.js';
 import { Reporter } from './reporter.js';
 import { summarize } from './result.js';
-import { DemoScenario } from './scenario.js';
+import { DEMO_CLUSTER, DemoScenario } from './scenario.js';
 
 const json = process.argv.includes('--json');
 const unknown = process.argv.slice(2).find((argument) => argument !== '--json');
@@ -27,7 +27,7 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
   process.on(signal, () => void interrupt(signal));
 
 try {
-  lab = await reporter.wait('bring up two hosts', Lab.up());
+  lab = await reporter.wait('bring up two hosts and a quorum device', Lab.up(DEMO_CLUSTER));
   const { result, survivor } = await new DemoScenario(lab, reporter).run();
   await reporter.wait('clean up', lab.down());
   const kept = summarize(reporter, result, survivor);

@@ -7,8 +7,10 @@ export interface DemoResult {
   answers_lost: number;
   answers_repeated: number;
   fenced: boolean;
+  answered_before_fencing: boolean;
   promoted_node: string;
   crash_to_first_reply_ms: number;
+  crash_to_fenced_ms: number;
   reprotected: boolean;
   /** From the dead host's power-on to a complete replica on it. */
   reprotect_ms: number;
@@ -33,7 +35,8 @@ export function checkGuarantees(result: DemoResult, survivor: string): [boolean,
       result.answers_repeated === 0,
       `the guest's memory was never rolled back (${result.answers_repeated} repeated)`,
     ],
-    [result.fenced, 'the failed host was fenced before the replica was promoted'],
+    [result.answered_before_fencing, 'the guest answered before the fencing ended'],
+    [result.fenced, 'the failed host was fenced'],
     [result.promoted_node === survivor, `Pacemaker promoted the replica on ${result.promoted_node}`],
     [result.reprotected, 'the failed host rejoined and the guest was protected again'],
   ];
@@ -49,6 +52,7 @@ export function summarize(reporter: Reporter, result: DemoResult, survivor: stri
   reporter.output(
     [
       `power cut to first reply     ${Math.round(result.crash_to_first_reply_ms)} ms`,
+      `power cut to end of fencing  ${Math.round(result.crash_to_fenced_ms)} ms`,
       `power-on to protected        ${Math.round(result.reprotect_ms)} ms`,
       `switchover downtime          ${Math.round(result.planned_move_gap_ms)} ms`,
       `checkpoints                  ${result.checkpoints}`,

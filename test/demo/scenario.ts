@@ -8,10 +8,15 @@ import { domainPath, domainXml, writeDomain } from '../lab/kemari/domain.js';
 import { installKemari } from '../lab/kemari/install.js';
 import { createCommand, moveCommand, waitUntilPlaced } from '../lab/kemari/resource.js';
 import { resourceStatus, waitUntilProtected, type EngineStatus } from '../lab/kemari/status.js';
+import { WITNESS_KEY, setUpWitnesses } from '../lab/kemari/witness.js';
 import type { Lab } from '../lab/lab.js';
+import { QNETD_ADDRESS } from '../lab/networks.js';
 import type { PowerEvent } from '../lab/power/client.js';
+import type { LabOptions } from '../lab/settings.js';
+import { loadThresholdApplied } from '../lab/throttle.js';
 import { Traffic } from '../lab/traffic/traffic.js';
 import { waitFor } from '../lab/wait-for.js';
+import { ProtectedGuest } from '../scenarios/protected-guest.js';
 import { watchCluster } from './cluster-watch.js';
 import { engineExtraMemory_mib, monitorTime_ms } from './footprint.js';
 import { seconds, type Reporter } from './reporter.js';
@@ -19,8 +24,14 @@ import type { DemoResult } from './result.js';
 
 const RESOURCE = 'vm1';
 const GUEST_MIB = 256;
-const PROTECTED_SPAN_MS = 8000;
+const PROTECTED_SPAN_MS = 4000;
 const AFTER_SPAN_MS = 2000;
+
+/** The timers are those that `kemari tune` chooses. To change them, it would need pcsd, which starts slowly. */
+export const DEMO_CLUSTER: LabOptions = {
+  ...{ qdevice: true, fence_duration_s: 10 },
+  ...{ token_ms: 1000, consensus_ms: 1200, qdevice_timeout_ms: 1750 },
+};
 
 export class DemoScenario {
   readonly #lab: Lab;
@@ -41,6 +52,9 @@ export class DemoScenario {
     const first = await this.#create();
     const survivor = lab.nodes.find((node) => node !== first) ?? '';
 
+    await this.#tune();
+    const unthrottled = loadThresholdApplied(lab);
+
     reporter.title('Traffic: one TCP connection to a counter in the guest');
     await reporter.wait('boot the guest', Traffic.guestIsUp(lab));
     const monitor_p50_ms = await monitorTime_ms(lab, first, RESOURCE);
@@ -48,6 +62,7 @@ export class DemoScenario {
     const phase = await this.#protectedPhase(traffic, first);
     const extra_mib = await Promise.all(lab.nodes.map((node) => engineExtraMemory_mib(lab, node, GUEST_MIB)));
 
+    await reporter.wait('wait until Pacemaker uses the new load-threshold', unthrottled);
     const failover = await this.#failover(traffic, first, survivor);
     const reprotect_ms = await this.#rejoin(traffic, first, survivor);
     const reprotected = (await resourceStatus(lab, survivor, RESOURCE)).engine?.state === 'protected';
@@ -75,7 +90,9 @@ export class DemoScenario {
 
   async #prepare(): Promise<void> {
     const lab = this.#lab;
-    this.#reporter.title('Two hosts with Corosync, Pacemaker and fencing');
+    this.#reporter.title(
+      `Two hosts with Pacemaker, a quorum device, and fencing that takes ${lab.settings.fence_duration_s} s`,
+    );
     await this.#reporter.wait(
       'install Kemari, the guest image and a shared key (kemari keygen) on both hosts',
       Promise.all([configureFencing(lab), installKemari(lab), publishSyncAddresses(lab)]),
@@ -85,6 +102,19 @@ export class DemoScenario {
       `the guest's libvirt domain XML is ${domainPath(RESOURCE)}, the same file on both hosts`,
     );
     this.#reporter.say('the node attribute kemari-sync-address puts checkpoints on a network of their own');
+    this.#reporter.command('n1', ['kemari', 'keygen', '--witness']);
+    this.#reporter.say(`copy ${WITNESS_KEY} to n2 and to the quorum device's host, ${QNETD_ADDRESS}`);
+    this.#reporter.command(QNETD_ADDRESS, ['kemari', 'witness']);
+    await this.#reporter.wait('start the witness', setUpWitnesses(lab));
+  }
+
+  async #tune(): Promise<void> {
+    const reporter = this.#reporter;
+    reporter.title('A failover that does not wait for the fencing');
+    const tune = ['kemari', 'tune', '--apply'];
+    reporter.command('n1', tune);
+    reporter.output(await this.#lab.node('n1').run(tune));
+    await reporter.wait('arm the pair', new ProtectedGuest(this.#lab).armed());
   }
 
   async #create(): Promise<string> {
@@ -138,36 +168,33 @@ export class DemoScenario {
     await lab.power.crash(victim);
     call(`power cut on ${victim}`, cut_ms);
     // Ignore replies that were in flight when the host failed.
+    const dead_ms = Date.now();
+    const wait = { timeout_ms: 60_000, interval_ms: 50 };
     const first = await waitFor(
-      'an answer from the promoted guest',
-      async () => {
-        const answer = traffic.answers.list.findLast((one) => one.arrived_ms > cut_ms);
-        const status = await lab.status(survivor);
-        return (
-          promotedNode(status, RESOURCE) === survivor &&
-          answer &&
-          traffic.answers.firstAfter(this.#offTime_ms(victim))
-        );
-      },
-      { timeout_ms: 60_000, interval_ms: 50 },
+      'a reply from the promoted guest',
+      () => traffic.answers.firstAfter(dead_ms),
+      wait,
     );
     const crash_to_first_reply_ms = first.arrived_ms - cut_ms;
     call('the guest replies again on the same connection', first.arrived_ms);
-    stopWatching();
     reporter.command(survivor, ['crm_mon', '-1']);
     reporter.output(await lab.node(survivor).run(['crm_mon', '-1']));
-    const promoted_node = promotedNode(await lab.status(survivor), RESOURCE) ?? '';
 
     const solo_ms = Date.now();
     const back_ms = await reporter.wait(
-      'run unprotected until the failed host powers on',
-      waitFor('power', () => this.#timeOf('on', victim, cut_ms), { timeout_ms: 60_000 }),
+      'run unprotected until the failed host is fenced and powers on',
+      waitFor('power', () => this.#timeOf('on', victim, cut_ms), wait),
       () => `${traffic.answers.list.length} replies`,
     );
+    stopWatching();
     const unprotected = traffic.answers.percentiles(solo_ms, back_ms);
+    const promoted_node = promotedNode(await lab.status(survivor), RESOURCE) ?? '';
+    // The power controller reports "off" when the fence device has finished.
+    const fenced_ms = this.#timeOf('off', victim, cut_ms) ?? NaN;
     return {
-      // The power controller reports "off" after all processes of the host have exited.
-      fenced: this.#offTime_ms(victim) <= first.arrived_ms,
+      fenced: fenced_ms <= back_ms,
+      answered_before_fencing: first.arrived_ms < fenced_ms,
+      crash_to_fenced_ms: fenced_ms - cut_ms,
       promoted_node,
       crash_to_first_reply_ms: Math.round(crash_to_first_reply_ms),
       echo_unprotected_p50_ms: rounded(unprotected.p50),
@@ -230,11 +257,6 @@ export class DemoScenario {
   #timeOf(event: string, node: string, from_ms: number): number | undefined {
     return this.#power.find((one) => one.event === event && one.node === node && one.time_ms > from_ms)
       ?.time_ms;
-  }
-
-  /** Returns the time at which `node` was last fenced, or Infinity if it never was. */
-  #offTime_ms(node: string): number {
-    return this.#power.findLast((one) => one.event === 'off' && one.node === node)?.time_ms ?? Infinity;
   }
 }
 

@@ -4,11 +4,11 @@ import { lostFields, released } from '../fixtures/released.js';
 import { Lab } from '../lab/lab.js';
 import { Reporter } from './reporter.js';
 import { checkGuarantees } from './result.js';
-import { DemoScenario } from './scenario.js';
+import { DEMO_CLUSTER, DemoScenario } from './scenario.js';
 
 /** `pacemaker` is part of the version string that the hosts must report. */
 export async function verifyDemo(debian: string | undefined, pacemaker: string): Promise<void> {
-  const lab = await Lab.up({ debian });
+  const lab = await Lab.up({ ...DEMO_CLUSTER, debian });
   let failed = true;
   onTestFinished(async () => {
     await lab.down({ keepLogs: failed });

@@ -57,7 +57,7 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
       // libFuzzer is written in C++.
       return { memory_mib: 0, packages: [...COMPILER, 'g++'], targets: ['fuzz'] };
     case 'demo':
-      return withGuests(CLUSTER, ['build']);
+      return withGuests([...CLUSTER, ...QUORUM_DEVICE], ['build']);
     case 'chaos': {
       const line = ` ${args.join(' ')}`;
       const images = [

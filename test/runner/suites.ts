@@ -86,7 +86,7 @@ const scenarios = (suite: string) => `test/scenarios/${suite}/`;
 export const DEFAULT_SUITE: Suite = {
   name: 'default',
   description: 'Lint, unit tests, the simulator, and the core guarantees on QEMU and a cluster',
-  packages: [...CLUSTER, ...NBD_CLIENTS, 'shellcheck', 'groff-base', 'e2fsprogs'],
+  packages: [...CLUSTER, ...QUORUM_DEVICE, ...NBD_CLIENTS, 'shellcheck', 'groff-base', 'e2fsprogs'],
   // The compiler and the linters run while the test clusters do.
   memory_mib: 3600,
   checks: ['lint', 'cargo-build', 'simulator', 'cargo', 'preload'],
@@ -351,7 +351,7 @@ export const LONG_SUITES: readonly Suite[] = [
   {
     name: 'tools',
     description: 'The test cluster, the demo, the fuzz targets and the benchmark programs',
-    packages: CLUSTER,
+    packages: [...CLUSTER, ...QUORUM_DEVICE],
     checks: ['fuzz-lint', 'fuzz-seeds', 'benches'],
     qemu: modules('floor'),
     vitest: ['test/lab/', 'test/bench/', 'test/runner/fuzz.test.ts', scenarios('tools')],

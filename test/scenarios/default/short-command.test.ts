@@ -73,16 +73,21 @@ test('status and doctor warn that checkpoints share a cluster link', async () =>
   expect(warnings.map(({ about }) => about)).toEqual(['resource vm1', 'resource vm2']);
 });
 
-test('connections to both VMs survive a power cut, and the rebooted node uses the same ports', async () => {
+test('without a witness, both VMs resume after the fencing, and the rebooted node uses the same ports', async () => {
   const { lab } = vm1;
   const ports = [await portOf(vm1), await portOf(vm2)];
   const connections = [await startTraffic(vm1), await startTraffic(vm2)];
   const primary = await vm1.primary();
+  await lab.node(vm1.other(primary)).run(['tee', '/run/fence_lab.delay_s'], { input: '1' });
   await lab.power.crash(primary);
+  const dead_ms = Date.now();
   for (const vm of [vm1, vm2]) await vm.promotedOn(vm.other(primary));
   await waitFor(`power on ${primary}`, () => lab.power.isOn(primary), WAIT);
   for (const vm of [vm1, vm2]) await vm.protected();
   for (const connection of connections) await connection.answered(50);
+  const fenced = (await lab.events()).find(({ event }) => event === 'off');
+  for (const { answers } of connections)
+    expect(answers.firstAfter(dead_ms)?.arrived_ms).toBeGreaterThan(fenced?.time_ms ?? Infinity);
   expect([await portOf(vm1), await portOf(vm2)]).toEqual(ports);
 });
 
