@@ -158,10 +158,14 @@ function fencingConstraintHazards(cib: Element, { id }: ResourceSettings): Hazar
  * stickiness counts even without a constraint, because the operator may add one just before a node rejoins.
  */
 export function canOutweighSoleCopy(cib: Element, vm: ResourceSettings): boolean {
-  const [clone] = vm.path;
-  if (!clone) return false;
+  if (vm.path.length === 0) return false;
   const hasLowStickiness =
     stickinessOf(vm) < INFINITY && (vm.has_spare_nodes || vm.meta('resource-stickiness') !== undefined);
-  const constraints = [...preferencesOf(cib, clone), ...colocationsOf(cib, clone)];
-  return hasLowStickiness || constraints.some(({ is_promoted_role }) => is_promoted_role);
+  return hasLowStickiness || hasPromotedConstraint(cib, vm);
+}
+
+/** Whether a preference or a colocation could make Pacemaker promote another node. */
+export function hasPromotedConstraint(cib: Element, { path: [clone] }: ResourceSettings): boolean {
+  const constraints = clone ? [...preferencesOf(cib, clone), ...colocationsOf(cib, clone)] : [];
+  return constraints.some(({ is_promoted_role }) => is_promoted_role);
 }

@@ -60,8 +60,8 @@ export class Supervisor {
     });
     this.#witness = new WitnessCoordinator(parts, this.#state, () => this.#coordinator.continueEarly());
     this.#reporter = new ConditionReporter(parts, this.#state);
-    this.#guard = new SchedulerGuard(parts.launch, parts.log, (needsTopScore) => {
-      this.#state.publisher.noteConstraints(needsTopScore);
+    this.#guard = new SchedulerGuard(parts.launch, parts.log, (need) => {
+      this.#state.publisher.noteConstraints(need);
     });
     this.#coordinator = new FencingCoordinator(
       parts.launch,

@@ -139,7 +139,7 @@ export class FencingCoordinator {
     try {
       const status = await this.#state.engineStatus();
       const evidence = this.#evidence(status, NO_SNAPSHOT);
-      if (!status || !mayContinueEarly(evidence) || !(await this.#witness.reachesMajority())) return;
+      if (!status || !mayContinueEarly(evidence) || !(await this.#witness.armer.reachesMajority())) return;
       const generation = Math.max(status.generation, evidence.durable.generation) + 1;
       await this.#enterSolo(generation, status.peer.connections, 'witness');
     } catch (error) {

@@ -10,7 +10,7 @@ import type { AttributeReconciler } from './attribute-reconciler.js';
 import type { Phase } from '../health/decide-monitor.js';
 import { currentStores } from '../../fencing/promotion/device-stores.js';
 import { decideScore } from '../../fencing/promotion/score.js';
-import { scoreAttributeValue } from './score-attribute.js';
+import { scoreAttributeValue, type TopScoreNeed } from './score-attribute.js';
 import { statusAttributeValue, FrozenSince } from './status-attribute.js';
 import {
   nodeStateAttribute,
@@ -44,7 +44,7 @@ export class Publisher {
   #peerStates: NodeStates;
   #hostWarning: string | null = null;
   #diskError: string | null = null;
-  #needsTopScore = false;
+  #topScoreNeed: TopScoreNeed = 'none';
 
   constructor(parts: PublisherParts, bootWatch: BootWatch) {
     this.#bootWatch = bootWatch;
@@ -93,8 +93,8 @@ export class Publisher {
   }
 
   /** Records whether a constraint could outweigh the usual score of the guest's only copy. */
-  noteConstraints(needsTopScore: boolean): void {
-    this.#needsTopScore = needsTopScore;
+  noteConstraints(need: TopScoreNeed): void {
+    this.#topScoreNeed = need;
   }
 
   noteHost(trouble: string | null): void {
@@ -121,7 +121,7 @@ export class Publisher {
   /**
    * Updates all attributes from the last engine status. Does nothing until state.json is loaded.
    * @param mayRun the engine has failed, but its guest may still be running
-   * @param isCibHeld only the private attributes may change
+   * @param isCibHeld only the private attributes may change, and a score that keeps the only copy running
    */
   publish(phase: Phase, engine: EngineStatus | undefined, mayRun = false, isCibHeld = false): void {
     const { launch, stateStore, score, disk, inconsistency, generation, shown } = this.#parts;
@@ -143,7 +143,8 @@ export class Publisher {
       ...stores,
       boot: this.#bootWatch.evidence,
     });
-    if (!isCibHeld) score.want(scoreAttributeValue(wanted, alive?.state, this.#needsTopScore));
+    if (!isCibHeld || this.#topScoreNeed === 'urgent')
+      score.want(scoreAttributeValue(wanted, alive?.state, this.#topScoreNeed !== 'none'));
     const role = mayRun ? 'primary' : roleOf(alive);
     if (alive && launch.copies !== 'none') inconsistency.want(alive.half_copies ? 'true' : null);
     disk.want(formatNodeState(durable, role, blank_disks, stores));

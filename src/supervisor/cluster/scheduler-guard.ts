@@ -3,18 +3,19 @@ import type { Logger } from 'pino';
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
-import { canOutweighSoleCopy } from '../../pacemaker/hazards.js';
+import { canOutweighSoleCopy, hasPromotedConstraint } from '../../pacemaker/hazards.js';
 import { mendProbeRecord } from '../../pacemaker/probe-record.js';
 import { completeSettings } from '../../pacemaker/production-settings.js';
 import { readResourceSettings } from '../../pacemaker/resource-settings.js';
 import { cibConfiguration } from '../../pacemaker/tools.js';
 import type { Launch } from '../../state/launch.js';
+import type { TopScoreNeed } from './score-attribute.js';
 
 /** Keeps the CIB in a state in which Pacemaker's scheduler does not restart a healthy instance. */
 export class SchedulerGuard {
   readonly #launch: Launch;
   readonly #log: Logger;
-  readonly #onSettings: (needsTopScore: boolean) => void;
+  readonly #onSettings: (need: TopScoreNeed) => void;
   /** The monotonic time of the next check of the settings. */
   #settingsAt = monotonic() + limits.cib_settings_first_ms;
   #settingsDelay: number = limits.cib_settings_first_ms;
@@ -25,7 +26,7 @@ export class SchedulerGuard {
   #isBusy = false;
 
   /** @param onSettings told whether a constraint could outweigh the usual score of the guest's only copy */
-  constructor(launch: Launch, log: Logger, onSettings: (needsTopScore: boolean) => void) {
+  constructor(launch: Launch, log: Logger, onSettings: (need: TopScoreNeed) => void) {
     this.#launch = launch;
     this.#log = log;
     this.#onSettings = onSettings;
@@ -91,7 +92,8 @@ export class SchedulerGuard {
     const { resource } = this.#launch;
     const cib = await cibConfiguration();
     const vm = readResourceSettings(cib, resource);
-    this.#onSettings(vm !== undefined && canOutweighSoleCopy(cib, vm));
+    if (!vm || !canOutweighSoleCopy(cib, vm)) this.#onSettings('none');
+    else this.#onSettings(hasPromotedConstraint(cib, vm) ? 'urgent' : 'precaution');
     if (!(await completeSettings(cib, resource))) return;
     this.#log.info('updated the production settings in the CIB');
     // The update may have changed the stickiness.

@@ -6,6 +6,9 @@ export const BANNED = '-INFINITY';
 /** Pacemaker's INFINITY. No constraint outweighs it, and a tie goes to the current node and the current role. */
 const TOP_SCORE = '1000000';
 
+/** Whether the guest's only copy needs the top score. `urgent`: a constraint for the Promoted role exists already. */
+export type TopScoreNeed = 'none' | 'precaution' | 'urgent';
+
 /** Whether a stop of this instance would end the guest, because no replica is known to be usable. */
 export function isSoleCopy(state: EngineState | undefined): boolean {
   return state === 'solo' || state === 'syncing' || state === 'frozen' || state === 'parked';

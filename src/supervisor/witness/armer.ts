@@ -27,7 +27,7 @@ import type { ResourceState, SupervisorParts } from '../resource-state.js';
 import { ticketTrouble } from './assess-ticket.js';
 import type { TicketKeeper } from './ticket-keeper.js';
 import { takeTicket, type NewTicketStep } from './take-ticket.js';
-import { readWitnessSettings, type WitnessSettings } from './witness-settings.js';
+import { reachesMajority, readWitnessSettings, type WitnessSettings } from './witness-settings.js';
 
 export interface ArmerParts extends SupervisorParts {
   /** See `state/witness-attribute.ts`. */
@@ -58,6 +58,8 @@ export class Armer {
   /** Why this node, or else its peer, could not take a ticket. */
   #obstacle: string | undefined;
   #partner: string | undefined;
+  /** With more than three votes, the primary also needs the witnesses that did not issue its ticket. */
+  #lacksMajority = false;
   #isBusy = false;
   /** The steps follow quickly for a while after this time. */
   #changedAt = monotonic();
@@ -70,23 +72,28 @@ export class Armer {
     this.#tickets = tickets;
   }
 
-  get settings(): WitnessSettings | null | undefined {
-    return this.#settings;
-  }
-
   /** Applies the parameters. Keeps the previous settings while the cluster does not answer. Never throws. */
   async configure(values: ParameterValues): Promise<void> {
     const before = this.#settings;
     this.#settings =
       values.witness.length === 0 ? null : await readWitnessSettings(values).catch(() => before);
     if (this.#settings && !before) this.#changedAt = monotonic();
+    const isArmedPrimary = this.#tickets.own?.stage === 'armed' && this.#tickets.own.side === 'primary';
+    this.#lacksMajority = isArmedPrimary && !(await this.reachesMajority());
+  }
+
+  /** Whether this node reaches most of the votes, so that the lost peer cannot have it fenced. */
+  async reachesMajority(): Promise<boolean> {
+    const [{ own, client }, settings] = [this.#tickets, this.#settings];
+    if (!own || !settings || 'problem' in settings) return false;
+    return await reachesMajority(client, settings, this.#parts.launch.node, own);
   }
 
   /** Undefined without the parameter, once no ticket binds this node. */
   get status(): WitnessStatus | undefined {
     const { own, heartbeat } = this.#tickets;
     if (!this.#settings && !isBound(own)) return undefined;
-    const armed = this.#isSteady && partnerOf(this.#state.local.seen) !== undefined;
+    const armed = this.#isSteady && !this.#lacksMajority && partnerOf(this.#state.local.seen) !== undefined;
     const [shared] = this.#parts.launch.shared_disks;
     return {
       ...{ armed, host: heartbeat ? (own?.host ?? null) : null, reason: armed ? null : this.#reason },
@@ -165,6 +172,8 @@ export class Armer {
   get #reason(): string {
     if (this.#settings && 'problem' in this.#settings) return this.#settings.problem;
     if (partnerOf(this.#state.local.seen) === undefined) return this.#trouble ?? UNPROTECTED;
+    if (this.#isSteady && this.#lacksMajority)
+      return 'too few witnesses answer: restart kemari-witness on every node';
     return this.#trouble ?? this.#obstacle ?? ARMING;
   }
 
@@ -249,6 +258,7 @@ export class Armer {
     const taken = await takeTicket(this.#tickets.client, settings, this.#parts.launch, step, engine);
     this.#obstacle = typeof taken === 'string' ? taken : undefined;
     if (typeof taken === 'string') return;
+    this.#lacksMajority = false;
     await this.#tickets.update(() => Promise.resolve(taken));
     this.#changedAt = monotonic();
   }

@@ -52,6 +52,7 @@ export function refusalOf(
   if (view?.granted)
     return view.granted === side ? undefined : `the witness has granted the guest to ${peer}: start ${peer}`;
   if (trouble === undefined) return undefined;
-  const remedy = trouble === 'forgotten' ? `start ${peer}` : `start ${peer} or the witness`;
+  const remedy =
+    trouble === 'forgotten' ? `start ${peer}` : `start ${peer}, reconnect the witness if it still runs`;
   return `${peer} may have continued without this node: ${remedy}, or see kemari disarm ${resource} --help`;
 }

@@ -11,7 +11,6 @@ import { witnessLimits } from '../../witness/limits.js';
 import type { ResourceState } from '../resource-state.js';
 import { Armer, type ArmerParts } from './armer.js';
 import { TicketKeeper } from './ticket-keeper.js';
-import { reachesMajority } from './witness-settings.js';
 
 /** Everything that one instance does with a witness. Without the parameter, it opens no socket and runs no tool. */
 export class WitnessCoordinator {
@@ -79,13 +78,6 @@ export class WitnessCoordinator {
         { waited_ms },
         'the pair was armed, but the promotion waited for the fencing: run kemari tune',
       );
-  }
-
-  /** Whether this node reaches most of the votes, so that the lost peer cannot have it fenced. */
-  async reachesMajority(): Promise<boolean> {
-    const [{ own, client }, { settings }] = [this.tickets, this.armer];
-    if (!own || !settings || 'problem' in settings) return false;
-    return await reachesMajority(client, settings, this.#parts.launch.node, own);
   }
 
   /**

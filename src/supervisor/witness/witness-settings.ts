@@ -42,7 +42,7 @@ export function isMajority(
 }
 
 export function silentWitness({ name, port }: Pick<WitnessHost, 'name' | 'port'>): string {
-  return `the witness on ${name} does not answer: start kemari-witness there with this cluster's witness.key, and open UDP port ${port}`;
+  return `the witness on ${name} does not answer: give it this cluster's witness.key, open UDP port ${port}, and restart kemari-witness there`;
 }
 
 /** @returns the first witness outside the pair that answers, or why the pair cannot use one */

@@ -93,7 +93,7 @@ test('without the witness, the pair says why and falls back to fencing', async (
   await released(primary, secondary);
   await expect
     .poll(async () => (await witnessOn(secondary))?.reason, { timeout: 20_000 })
-    .toMatch(/start kemari-witness/);
+    .toMatch(/restart kemari-witness/);
   await guest.lab.power.crash(primary);
   await guest.promotedOn(secondary);
   await traffic.answered(100);

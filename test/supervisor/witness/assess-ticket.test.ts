@@ -49,7 +49,9 @@ test.each<[string, Partial<TicketEvidence>, boolean]>([
 test('a refusal offers the witness as a remedy only if it may still know the ticket', () => {
   expect(refusalOf(own, heartbeat(), 'vm1')).toBeUndefined();
   expect(refusalOf(own, heartbeat({ granted: 'secondary' }, 'silent'), 'vm1')).toBeUndefined();
-  expect(refusalOf(own, heartbeat({}, 'silent'), 'vm1')).toContain('start n1 or the witness');
+  expect(refusalOf(own, heartbeat({}, 'silent'), 'vm1')).toContain(
+    'start n1, reconnect the witness if it still runs',
+  );
   expect(refusalOf(own, heartbeat({}, 'forgotten'), 'vm1')).toContain('start n1, or see kemari disarm vm1');
   expect(refusalOf(own, heartbeat({ granted: 'primary' }), 'vm1')).toBe(
     'the witness has granted the guest to n1: start n1',
