@@ -7,6 +7,8 @@ const WITNESS_MS = 1000;
 const PROMOTION_MS = 600;
 /** The delay that each further VM of the cluster adds to a promotion, on average. */
 const PER_VM_MS = 200;
+/** Pacemaker starts an instance on a spare node before it promotes the replica. */
+const SPARE_START_MS = 250;
 /** The CIB update with which a primary gives up its replica. */
 const CONSTRAINT_MS = 300;
 /** corosync-qnetd drops a failed node after 0.4 to 1.2 times the timeout. */
@@ -34,6 +36,7 @@ export interface GapInputs {
   readonly transition_delay_ms: number;
   /** The number of VMs in the cluster. */
   readonly vms: number;
+  readonly has_spare_nodes: boolean;
   readonly is_armed: boolean;
   /** Pacemaker or a shared disk makes the promotion wait for the fencing. */
   readonly waits: boolean;
@@ -52,7 +55,11 @@ export function expectedGaps(inputs: GapInputs): Gaps {
     { name: 'quorum device', ms: VOTE_FACTOR * (timers.device_ms ?? 0) - detection_ms },
   ];
   const fencing: GapPart = { name: 'fencing', ms: inputs.fencing_ms };
-  const promotion_ms = transition_delay_ms + PROMOTION_MS + PER_VM_MS * (inputs.vms - 1);
+  const promotion_ms =
+    transition_delay_ms +
+    (inputs.has_spare_nodes ? SPARE_START_MS : 0) +
+    PROMOTION_MS +
+    PER_VM_MS * (inputs.vms - 1);
   return {
     primary: sum(...membership, ...(is_armed && !inputs.waits ? [] : [fencing]), {
       name: 'promotion',

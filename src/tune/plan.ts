@@ -24,12 +24,13 @@ export interface Plan extends Proposal {
   readonly vms: readonly VmForecast[];
 }
 
-function inputsOf({ cmap, fence_time, properties, vms }: GapEvidence, vm: VmEvidence): GapInputs {
+function inputsOf({ cmap, fence_time, properties, settings, vms }: GapEvidence, vm: VmEvidence): GapInputs {
   return {
     timers: timersOf(cmap),
     fencing_ms: fence_time.ms,
     transition_delay_ms: timeOf(properties.get('transition-delay')),
     vms: vms.length,
+    has_spare_nodes: settings.vms.some(({ id, resource }) => id === vm.id && resource.has_spare_nodes),
     is_armed: vm.has_witness && vm.unarmed_reason === undefined,
     waits: vm.disk_wait !== undefined || vm.waits.length > 0,
   };

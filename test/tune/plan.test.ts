@@ -49,6 +49,7 @@ test.for<[string, Cluster, number | undefined, number[]]>([
   ['a quorum device', {}, undefined, [18_600, 18_300, 2900, 1000]],
   ['three nodes', { nodes: 3 }, undefined, [18_630, 18_330, 2900, 1000]],
   ['three nodes and a short token', { nodes: 3 }, 300, [18_630, 18_330, 1360, 1000]],
+  ['a spare node', { nodes: 3, clone: { 'clone-max': '2' } }, 300, [18_880, 18_330, 1610, 1000]],
   ['no third machine', { qdevice: false }, undefined, [17_200, 16_900, 12_800, 12_500]],
   ['a shared disk', SHARED_DISK, undefined, [18_600, 18_300, 12_800, 1000]],
   ['SBD', { uses_sbd: true }, undefined, [18_600, 18_300, 8700, 1000]],
