@@ -31,6 +31,12 @@ export const EARLY_PROPERTIES = {
 } as const;
 
 /**
+ * Corosync delivers no CIB update until a quorum device has voted, which takes about 200 ms. If the DC queries the CIB
+ * while its own updates are pending, it sleeps for a second.
+ */
+export const DEVICE_TRANSITION_DELAY = '300ms';
+
+/**
  * @param cib the CIB or its configuration section
  * @returns an empty list if Pacemaker promotes the replica while the fence action is pending
  */
@@ -88,7 +94,9 @@ function resourceWaits(cib: Element, vm: ResourceSettings, clone: Element): Fenc
 function propertyWaits(cib: Element): FencingWait[] {
   const values = new Map(descendants(cib, 'crm_config').flatMap((section) => [...pairsOf(section)]));
   const wait = (cause: keyof typeof EARLY_PROPERTIES, applies: boolean, reason: string): FencingWait[] =>
-    applies ? [{ cause, reason, next_step: `pcs property set ${cause}=${EARLY_PROPERTIES[cause]}` }] : [];
+    applies
+      ? [{ cause, reason, next_step: `pcs property set --force ${cause}=${EARLY_PROPERTIES[cause]}` }]
+      : [];
   const threshold = values.get('load-threshold') ?? '80%';
   return [
     ...wait(

@@ -1,6 +1,5 @@
 // The changes in the CIB. They use Pacemaker's own tools, so they work with pcs and with crmsh. Pure.
 import type { VmSettings } from '../doctor/settings.js';
-import { EARLY_PROPERTIES } from '../pacemaker/early-promotion.js';
 import { pairsOf } from '../pacemaker/resources.js';
 import type { Change, CommandLine } from './change.js';
 
@@ -51,7 +50,7 @@ const PROPERTIES = {
   'transition-delay': {
     benefit: "The scheduler sees all effects of a node's loss at once, so none postpones the promotion.",
     risk: 'None.',
-    other_resources: `Every reaction of the cluster starts ${EARLY_PROPERTIES['transition-delay']} later.`,
+    other_resources: 'Every reaction of the cluster starts that much later.',
   },
   'load-threshold': {
     benefit: 'A busy cluster still runs the promotion beside the fencing. This applies within 30 s.',

@@ -1,7 +1,7 @@
 // Decides what `kemari tune` changes, and predicts the gaps before and after. Pure.
 import { advisedActionLimit } from '../doctor/examine-throttle.js';
 import { timeOf, type VmSettings } from '../doctor/settings.js';
-import { EARLY_PROPERTIES, type FencingWait } from '../pacemaker/early-promotion.js';
+import { DEVICE_TRANSITION_DELAY, EARLY_PROPERTIES, type FencingWait } from '../pacemaker/early-promotion.js';
 import { operationHazards } from '../pacemaker/hazards.js';
 import type { Advice, Change, Proposal } from './change.js';
 import { propertyChange, requiresChange, witnessChange, type Property } from './cib-changes.js';
@@ -67,6 +67,17 @@ function reloadObstacle({ id, resource, nodes_without_reload }: VmSettings): Adv
   };
 }
 
+/** Without a grant, a promotion that precedes the fencing can time out. That must not cost the replica. */
+function promoteObstacle({ waits }: VmEvidence, { id, resource }: VmSettings): Advice | undefined {
+  const promote = resource.operations.find(({ name }) => name === 'promote');
+  if (promote?.on_fail === 'demote' || !waits.some(({ cause }) => cause === 'requires')) return undefined;
+  return {
+    refused: 'requires',
+    reason: `the promote operation of ${id} lacks on-fail=demote, so Pacemaker would discard the replica if the fencing failed`,
+    next_step: 'give it on-fail=demote, then run kemari tune again; kemari doctor shows the command',
+  };
+}
+
 function planVm(evidence: TuneEvidence, vm: VmEvidence, settings: VmSettings): VmPlan {
   const found = vm.has_witness
     ? undefined
@@ -88,21 +99,28 @@ function planVm(evidence: TuneEvidence, vm: VmEvidence, settings: VmSettings): V
   else
     for (const { cause, reason, next_step } of lasting)
       advice.push({ ...(cause === 'unfencing' && { refused: 'requires' }), reason, next_step });
+  const unsafe =
+    vm.disk_wait === undefined && lasting.length === 0 ? promoteObstacle(vm, settings) : undefined;
+  if (unsafe) advice.push(unsafe);
   return {
     ...{ vm, settings, hosts, advice },
     gets_witness: vm.has_witness || hosts !== undefined,
-    can_be_early: vm.disk_wait === undefined && lasting.length === 0,
+    can_be_early: vm.disk_wait === undefined && lasting.length === 0 && !unsafe,
   };
 }
 
+function transitionDelay(cmap: GapEvidence['cmap']): string {
+  return cmap.has('quorum.device.model') ? DEVICE_TRANSITION_DELAY : EARLY_PROPERTIES['transition-delay'];
+}
+
 function planProperties(
-  { properties, settings, cores }: TuneEvidence,
+  { cmap, properties, settings, cores }: TuneEvidence,
   early: readonly VmPlan[],
 ): Map<Property, string> {
   const values = new Map<Property, string>();
   const causes = new Set(early.flatMap(({ vm }) => vm.waits.map(({ cause }) => cause)));
-  for (const name of ['transition-delay', 'load-threshold'] as const)
-    if (causes.has(name)) values.set(name, EARLY_PROPERTIES[name]);
+  if (causes.has('transition-delay')) values.set('transition-delay', transitionDelay(cmap));
+  if (causes.has('load-threshold')) values.set('load-threshold', EARLY_PROPERTIES['load-threshold']);
   // The fence action takes one place in the batch.
   const batch = Number(properties.get('batch-limit'));
   if (batch > 0 && batch <= early.length) values.set('batch-limit', EARLY_PROPERTIES['batch-limit']);
@@ -142,7 +160,7 @@ export function planTuning(evidence: TuneEvidence, token_ms?: number): Plan {
         with_witness: expectedGaps({
           ...tuned,
           is_armed: true,
-          transition_delay_ms: delay_ms || timeOf(EARLY_PROPERTIES['transition-delay']),
+          transition_delay_ms: delay_ms || timeOf(transitionDelay(evidence.cmap)),
         }),
       }),
     };

@@ -11,7 +11,8 @@ export function chooseWitness(
 ): { readonly hosts: readonly string[] } | Advice {
   const device = cmap.get('quorum.device.net.host');
   // Any two nodes of a larger cluster may come to hold the copies, so each node must run a witness.
-  const needed = nodes.length > 2 ? nodes : [device ?? []].flat();
+  // The device of such a cluster has votes too, and the primary must reach most of all votes.
+  const needed = [...(nodes.length > 2 ? nodes : []), ...[device ?? []].flat()];
   if (needed.length === 0)
     return {
       reason: 'the cluster has no third machine for a witness',
@@ -19,11 +20,11 @@ export function chooseWitness(
         'add a quorum device, and run a witness on its host: pcs quorum device add model net host=THIRD-HOST algorithm=ffsplit',
     };
   const start = (hosts: readonly string[]) =>
-    `on ${hosts.join(' and ')}, run: systemctl enable --now kemari-witness; ${AGAIN}`;
+    `on ${hosts.join(' and ')}, run: systemctl enable kemari-witness && systemctl restart kemari-witness; ${AGAIN}`;
   if (key_error !== undefined)
     return {
       reason: `no witness can be used: ${key_error}`,
-      next_step: `copy one witness key to all nodes${nodes.length > 2 ? '' : ` and to ${device ?? ''}`}; ${start(needed)}`,
+      next_step: `copy one witness key to all nodes${device === undefined ? '' : `, and to ${device} as /etc/kemari/witness.d/CLUSTER.key`}; ${start(needed)}`,
     };
   const silent = needed.filter((host) => !answering.includes(host));
   if (silent.length === 0) return { hosts: answering.filter((host) => nodes.length > 2 || host === device) };

@@ -19,6 +19,7 @@ export interface Cluster extends Partial<Pick<TuneEvidence, 'votes' | 'uses_sbd'
   readonly meta?: Pairs;
   readonly clone?: Pairs;
   readonly operations?: string;
+  readonly promote_on_fail?: string;
 }
 
 const nvpairs = (pairs: Pairs = {}) =>
@@ -34,7 +35,7 @@ export function evidenceOf(cluster: Cluster = {}): TuneEvidence {
   const clones = numbered('vm', vms).map(
     (id) => `<clone id="${id}-clone"><meta_attributes>${nvpairs(cluster.clone)}</meta_attributes>
       <primitive id="${id}" provider="kemari" type="vm"><meta_attributes>${nvpairs(cluster.meta)}</meta_attributes>
-      <operations>${cluster.operations ?? ''}</operations></primitive></clone>`,
+      <operations><op id="${id}-promote" name="promote" on-fail="${cluster.promote_on_fail ?? 'demote'}"/>${cluster.operations ?? ''}</operations></primitive></clone>`,
   );
   const cib = parseXml(`<cib><crm_config>${nvpairs(properties)}</crm_config>
     <nodes>${names.map((name) => `<node uname="${name}"/>`).join('')}</nodes>

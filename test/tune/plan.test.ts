@@ -4,7 +4,7 @@ import { planTuning } from '../../src/tune/plan.js';
 import { evidenceOf, type Cluster } from './cluster.js';
 
 const PROPERTIES = { 'transition-delay': '100ms', 'load-threshold': '0%' };
-const EARLY = ['transition-delay=100ms', 'load-threshold=0%'];
+const EARLY = ['transition-delay=300ms', 'load-threshold=0%'];
 const TUNED: Cluster = {
   ...{ properties: PROPERTIES, meta: { requires: 'quorum' }, vm: { has_witness: true } },
   cmap: { 'totem.token': '1000', 'quorum.device.timeout': '1750' },
@@ -15,7 +15,12 @@ const OPERATION =
 
 test.for<[string, Cluster, string[], string[]]>([
   ['a quorum device', {}, [...EARLY, 'witness="third"', 'requires=quorum'], []],
-  ['three nodes', { nodes: 3 }, [...EARLY, 'witness="n1 n2 n3"', 'requires=quorum'], []],
+  [
+    'three nodes',
+    { nodes: 3 },
+    ['transition-delay=100ms', 'load-threshold=0%', 'witness="n1 n2 n3"', 'requires=quorum'],
+    [],
+  ],
   ['a tuned cluster', TUNED, [], []],
   [
     'ten VMs',
@@ -29,6 +34,12 @@ test.for<[string, Cluster, string[], string[]]>([
   ['a node without a witness', { nodes: 3, answering: ['n1', 'n3'] }, [], ['no witness answers on n2']],
   ['a shared disk', SHARED_DISK, ['witness="third"'], ['a shared disk']],
   ['notifications', { clone: { notify: 'true' } }, ['witness="third"'], ['notify=true']],
+  [
+    'a promotion that must not fail',
+    { promote_on_fail: 'restart' },
+    ['witness="third"'],
+    ['lacks on-fail=demote'],
+  ],
   ['unfencing', { meta: { requires: 'unfencing' } }, ['witness="third"'], ['unfencing']],
   ['an operation that prevents a reload', { operations: OPERATION }, [], ['restarts the primary']],
   [
@@ -46,14 +57,14 @@ test.for<[string, Cluster, string[], string[]]>([
 });
 
 test.for<[string, Cluster, number | undefined, number[]]>([
-  ['a quorum device', {}, undefined, [18_600, 18_300, 2900, 1000]],
+  ['a quorum device', {}, undefined, [18_600, 18_300, 3100, 1000]],
   ['three nodes', { nodes: 3 }, undefined, [18_630, 18_330, 2900, 1000]],
   ['three nodes and a short token', { nodes: 3 }, 300, [18_630, 18_330, 1360, 1000]],
   ['a spare node', { nodes: 3, clone: { 'clone-max': '2' } }, 300, [18_880, 18_330, 1610, 1000]],
   ['no third machine', { qdevice: false }, undefined, [17_200, 16_900, 12_800, 12_500]],
   ['a shared disk', SHARED_DISK, undefined, [18_600, 18_300, 12_800, 1000]],
-  ['SBD', { uses_sbd: true }, undefined, [18_600, 18_300, 8700, 1000]],
-  ['a witness alone', { vm: { has_witness: true } }, undefined, [18_600, 1000, 2900, 1000]],
+  ['SBD', { uses_sbd: true }, undefined, [18_600, 18_300, 8900, 1000]],
+  ['a witness alone', { vm: { has_witness: true } }, undefined, [18_600, 1000, 3100, 1000]],
   ['a tuned cluster', TUNED, undefined, [2900, 1000, 2900, 1000]],
 ])('the gaps of both nodes, now and tuned, for %s', ([, cluster, token_ms, expected]) => {
   const gaps = planTuning(evidenceOf(cluster), token_ms).vms.flatMap(({ now, tuned }) => [now, tuned]);

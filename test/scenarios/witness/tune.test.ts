@@ -19,7 +19,7 @@ const SHORT_TIMERS = { token: 300, consensus: 360, pings: [200, 380, 200, 380], 
 const TUNED_SETTINGS = [
   'load-threshold=0%',
   'requires=quorum',
-  'transition-delay=100ms',
+  'transition-delay=300ms',
   `witness=${QNETD_ADDRESS}`,
 ];
 
