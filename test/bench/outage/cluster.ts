@@ -19,7 +19,7 @@ import { ProtectedGuest } from '../../scenarios/protected-guest.js';
 import { GUEST_MIB, placementOf, type Placement } from '../density/fleet.js';
 
 const FENCE_DURATION_S = 10;
-export const WAIT = { timeout_ms: 300_000, interval_ms: 250 };
+export const WAIT = { timeout_ms: 300_000, interval_ms: 500 };
 /** A resource that is no VM. It requires fencing, as resources do by default. */
 export const OTHER = 'other';
 /** The pause between requests, which adds to each gap. The further guests get fewer requests, to save CPU time. */
@@ -131,7 +131,7 @@ export class OutageCluster {
     if (lab.settings.qdevice)
       for (const node of lab.nodes)
         await waitFor(`the vote for ${node}`, () => hasVote(lab.node(node)), WAIT);
-    if (this.#usesWitness) for (const guest of this.guests) await guest.armed(WAIT.timeout_ms);
+    if (this.#usesWitness) await waitFor('all pairs to be armed', () => this.#areArmed(), WAIT);
     await lab.idle('n1');
     return this.#protected();
   }
@@ -177,6 +177,13 @@ export class OutageCluster {
       await copy(lab.onDisk(node, '/var/log'), node);
       await copy(lab.onDisk(node, '/var/lib/pacemaker/pengine'), join(node, 'pengine'));
     }
+  }
+
+  /** Reads the tickets directly. With ten guests, polling `kemari status` would take a whole core. */
+  async #areArmed(): Promise<boolean> {
+    const count = ['sh', '-c', `cat /run/kemari/*/witness.json | grep -c '"stage":"armed"'`];
+    const answers = await Promise.all(this.lab.nodes.map((node) => this.lab.exec(node, count)));
+    return answers.reduce((sum, { stdout }) => sum + Number(stdout), 0) === 2 * this.guests.length;
   }
 
   #protected(): Promise<Placement[]> {
