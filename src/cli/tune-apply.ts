@@ -4,6 +4,7 @@ import { AgentError, messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { parseCmap } from '../pacemaker/corosync-links.js';
 import { quorumVotes } from '../pacemaker/quorum-votes.js';
+import { controllerState, IDLE } from '../pacemaker/report-failure.js';
 import { corosyncMap, tool } from '../pacemaker/tools.js';
 import type { Change, CommandLine } from '../tune/change.js';
 import { commandText } from '../tune/describe.js';
@@ -40,7 +41,10 @@ export async function applyChanges(changes: readonly Change[]): Promise<Outcome>
     }
     undo.unshift(...change.undo.map(commandText));
     try {
-      for (const command of change.commands) await run(command);
+      for (const command of change.commands) {
+        await run(command);
+        if (change.id === 'witness') await awaitIdle();
+      }
       await verify(change);
       applied.push(change.summary);
     } catch (error) {
@@ -51,6 +55,16 @@ export async function applyChanges(changes: readonly Change[]): Promise<Outcome>
     }
   }
   return { applied, undo, errors };
+}
+
+/** A parameter change reloads a VM. Many reloads at once can time out on a busy node, and Pacemaker then restarts the guests. */
+async function awaitIdle(): Promise<void> {
+  for (let waited_ms = 0; waited_ms < limits.tune_step_ms; waited_ms += limits.tick_ms) {
+    // The DC still reports that it is idle during transition-delay.
+    await sleep(limits.tick_ms);
+    if ((await controllerState()) === IDLE) return;
+  }
+  throw new AgentError('timeout', 'the cluster does not become idle; see: pcs status');
 }
 
 async function verify({ id, expected }: Change): Promise<void> {

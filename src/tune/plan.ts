@@ -142,8 +142,9 @@ export function planTuning(evidence: TuneEvidence, token_ms?: number): Plan {
   const timing = planTimers(evidence, token_ms);
   const changes: Change[] = [
     ...timing.changes,
-    ...[...properties].map(([name, value]) => propertyChange(name, value, evidence.properties.get(name))),
+    // The reloads run while Pacemaker's limits still apply.
     ...(witnesses.length > 0 ? [witnessChange(witnesses)] : []),
+    ...[...properties].map(([name, value]) => propertyChange(name, value, evidence.properties.get(name))),
     ...(requires.length > 0 ? [requiresChange(requires.map(({ settings }) => settings))] : []),
   ];
   const advice = [...timing.advice, ...plans.flatMap((plan) => plan.advice)];

@@ -14,11 +14,11 @@ const OPERATION =
   '<op id="start" name="start"><instance_attributes><nvpair name="a" value="b"/></instance_attributes></op>';
 
 test.for<[string, Cluster, string[], string[]]>([
-  ['a quorum device', {}, [...EARLY, 'witness="third"', 'requires=quorum'], []],
+  ['a quorum device', {}, ['witness="third"', ...EARLY, 'requires=quorum'], []],
   [
     'three nodes',
     { nodes: 3 },
-    ['transition-delay=100ms', 'load-threshold=0%', 'witness="n1 n2 n3"', 'requires=quorum'],
+    ['witness="n1 n2 n3"', 'transition-delay=100ms', 'load-threshold=0%', 'requires=quorum'],
     [],
   ],
   ['a tuned cluster', TUNED, [], []],
@@ -79,9 +79,9 @@ test('the undo commands restore earlier values and delete new ones', () => {
     vm: {},
   };
   expect(planTuning(evidenceOf(cluster)).changes.flatMap(({ undo }) => undo.map(commandText))).toEqual([
+    'crm_resource --resource vm1 --force --delete-parameter witness',
     'crm_attribute --type crm_config --name transition-delay --delete',
     'crm_attribute --type crm_config --name load-threshold --update 70%',
-    'crm_resource --resource vm1 --force --delete-parameter witness',
     'crm_resource --resource vm1 --meta --force --set-parameter requires --parameter-value fencing',
   ]);
 });
