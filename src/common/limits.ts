@@ -150,7 +150,8 @@ export const limits = {
   /** Poll interval while guest output is suspended, and the duration of this fast polling. */
   fencing_poll_ms: 250,
   fencing_fast_poll_for_ms: 30_000,
-  /** How long after a change the nodes of a pair look for the next arming step at once, and the interval after that. */
+  /** Interval of the arming steps after a change, the duration of this fast polling, and the interval afterwards. */
+  arming_fast_poll_ms: 350,
   arming_fast_for_ms: 5_000,
   arming_poll_ms: 3_000,
   /** How long CIB writes wait when a witness has lost a node. It covers Corosync's default timers and a quorum device. */

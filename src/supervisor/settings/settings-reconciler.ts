@@ -41,6 +41,7 @@ export class SettingsReconciler {
   readonly #queue = new SerialQueue();
   /** The state directory may hang, so its writes do not block a pass. */
   readonly #durableWrites = new SerialQueue();
+  readonly #witnessUpdates = new SerialQueue();
   #record: SettingsRecord | undefined;
   #configured: ParameterTexts | undefined;
   /** The result of the last successful query. */
@@ -146,7 +147,9 @@ export class SettingsReconciler {
       bootsDifferently(launch.resource, own, guest.settings);
     await this.#publish({ listen: applied.ends.listen, values: applied.values, shared }, instances);
     await this.#save(await this.#checkPending(applied, configured));
-    await this.#configureWitness(valuesOf(launch.resource, applied.values));
+    // A reload must not wait for name lookups or for a witness.
+    const values = valuesOf(launch.resource, applied.values);
+    void this.#witnessUpdates.run(() => this.#configureWitness(values));
   }
 
   async #firstRecord(): Promise<SettingsRecord> {

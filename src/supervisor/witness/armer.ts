@@ -112,9 +112,9 @@ export class Armer {
     if (partner !== this.#partner)
       [this.#partner, this.#obstacle, this.#changedAt] = [partner, undefined, monotonic()];
     this.#report();
-    const isUrgent = this.#isChanging || this.#tickets.own?.stage === 'armed';
+    if (this.#isSteady) this.#changedAt = monotonic();
     const isDue =
-      monotonic() - this.#polledAt >= (isUrgent ? witnessLimits.beat_ms / 2 : limits.arming_poll_ms);
+      monotonic() - this.#polledAt >= (this.#isChanging ? limits.arming_fast_poll_ms : limits.arming_poll_ms);
     if (this.#isBusy || !isDue || (this.#isSteady && !this.#isContactOld)) return;
     [this.#isBusy, this.#polledAt] = [true, monotonic()];
     void this.#step()
