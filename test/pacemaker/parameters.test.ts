@@ -14,6 +14,7 @@ test('missing and empty parameters use their defaults', () => {
     transport: 'tls',
     rdma: false,
     key: '/etc/kemari/sync.key',
+    witness: [],
     sync_mode: 'adaptive',
     commit: 'pipelined',
     latency_budget: 5000,
