@@ -53,17 +53,10 @@ impl<P: Ports> Primary<P> {
                     ErrorCode::WrongRole,
                     "cannot outdate: this engine has the guest, not a replica",
                 ),
-                // A parked guest has no pending writes. Only check that the disks can be opened; promote reopens them.
                 EngineCommand::TakeOverDisks { .. }
                     if matches!(self.output.mode(), Mode::Parked) =>
                 {
-                    match self.open_disks() {
-                        Ok(()) => {
-                            self.guest.disks().close();
-                            reply.ok(OkBody::Empty);
-                        }
-                        Err(why) => reply.error(ErrorCode::DiskUnavailable, why),
-                    }
+                    self.check_disks(reply);
                 }
                 EngineCommand::TakeOverDisks { .. } => {
                     reply.error(ErrorCode::WrongRole, ALREADY_HAS_GUEST);
@@ -107,10 +100,7 @@ impl<P: Ports> Primary<P> {
                     self.reboot_guest(engine, mode, reply)?;
                 }
                 EngineCommand::ResetGuest => self.reset_guest(engine, reply)?,
-                EngineCommand::Announce => match self.guest.announce() {
-                    Ok(()) => reply.ok(OkBody::Empty),
-                    Err(error) => reply.error(ErrorCode::GuestBroken, report::chain(&error)),
-                },
+                EngineCommand::Announce => self.announce(reply),
                 EngineCommand::ChangeDrive {
                     name,
                     action,
@@ -128,6 +118,24 @@ impl<P: Ports> Primary<P> {
             }
         }
         Ok(None)
+    }
+
+    fn announce(&mut self, reply: ReplyHandle) {
+        match self.guest.announce() {
+            Ok(()) => reply.ok(OkBody::Empty),
+            Err(error) => reply.error(ErrorCode::GuestBroken, report::chain(&error)),
+        }
+    }
+
+    /// A parked guest has no pending writes. Only checks that the disks can be opened; promote reopens them.
+    fn check_disks(&self, reply: ReplyHandle) {
+        match self.open_disks() {
+            Ok(()) => {
+                self.guest.disks().close();
+                reply.ok(OkBody::Empty);
+            }
+            Err(why) => reply.error(ErrorCode::DiskUnavailable, why),
+        }
     }
 
     fn set_limits(&mut self, engine: &mut Engine<P>, limits: UserLimits, reply: ReplyHandle) {
