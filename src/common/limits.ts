@@ -160,6 +160,8 @@ export const limits = {
   cib_hold_promotion_ms: 5_000,
   /** An armed replica that has waited this long for the fencing is worth a warning. */
   late_promotion_ms: 5_000,
+  /** How long the quorum device prefers a primary that has the grant. By default, it drops a lost node within 12 s. */
+  tie_break_ms: 60_000,
   /** Interval of the guest's announcements until the old primary is fenced. */
   announce_ms: 2_000,
   /** Interval for checking that the replica's QEMU responds. */

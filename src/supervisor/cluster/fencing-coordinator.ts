@@ -387,7 +387,7 @@ export class FencingCoordinator {
     await (solo.proof === 'farewell'
       ? run()
       : this.#witness.tickets.withGrant(isEarly ? 'early' : 'proven', run));
-    if (isEarly) this.#state.holdCibWrites(limits.cib_hold_detection_ms);
+    if (isEarly) this.#witness.afterEarlyGrant();
     if (!this.#state.isDemoting) await this.#state.refresh();
   }
 

@@ -82,6 +82,10 @@ export class Armer {
     this.#lacksMajority = isArmedPrimary && !(await this.reachesMajority());
   }
 
+  get needsTieBreak(): boolean {
+    return !!this.#settings && 'needs_tie_break' in this.#settings && this.#settings.needs_tie_break;
+  }
+
   /** Whether this node reaches most of the votes, so that the lost peer cannot have it fenced. */
   async reachesMajority(): Promise<boolean> {
     const [{ own, client }, settings] = [this.#tickets, this.#settings];

@@ -11,6 +11,7 @@ import { witnessLimits } from '../../witness/limits.js';
 import type { ResourceState } from '../resource-state.js';
 import { Armer, type ArmerParts } from './armer.js';
 import { TicketKeeper } from './ticket-keeper.js';
+import { winTies } from './tie-break.js';
 
 /** Everything that one instance does with a witness. Without the parameter, it opens no socket and runs no tool. */
 export class WitnessCoordinator {
@@ -67,6 +68,15 @@ export class WitnessCoordinator {
       return undefined;
     });
     return wasBound;
+  }
+
+  /** Follows a grant with which the primary has continued before Corosync's vote. */
+  afterEarlyGrant(): void {
+    this.#state.holdCibWrites(limits.cib_hold_detection_ms);
+    if (!this.armer.needsTieBreak) return;
+    winTies().catch((error: unknown) => {
+      this.#parts.log.warn(`failed to make the quorum device prefer this node: ${messageOf(error)}`);
+    });
   }
 
   /** Warns if Pacemaker has kept an armed replica waiting until the primary was fenced. */

@@ -7,6 +7,7 @@ import { cibNodes, corosyncMap } from '../../pacemaker/tools.js';
 import type { WitnessClient } from '../../witness/client.js';
 import { findWitnessHosts, votersOf, type Voter, type WitnessHost } from '../../witness/hosts.js';
 import { readWitnessKey, witnessKeyPath, type WitnessKey } from '../../witness/key.js';
+import { needsTieBreak } from './tie-break.js';
 
 export interface UsableSettings {
   readonly key: WitnessKey;
@@ -14,6 +15,8 @@ export interface UsableSettings {
   /** The entries that name no voter. */
   readonly unusable: readonly string[];
   readonly voters: readonly Voter[];
+  /** See `tie-break.ts`. */
+  readonly needs_tie_break: boolean;
 }
 
 /** `problem` says why no witness can be used, and what to do. */
@@ -25,9 +28,10 @@ export async function readWitnessSettings(
 ): Promise<WitnessSettings> {
   const key = await readWitnessKey(witnessKeyPath(values.key)).catch(messageOf);
   if (typeof key === 'string') return { problem: key };
-  const [cmap, nodes] = await Promise.all([corosyncMap(), cibNodes()]);
-  const voters = votersOf(parseCmap(cmap), nodeNamesById(nodes));
-  return { key, voters, ...(await findWitnessHosts(values.witness, voters)) };
+  const [cmap, nodes] = await Promise.all([corosyncMap().then(parseCmap), cibNodes()]);
+  const voters = votersOf(cmap, nodeNamesById(nodes));
+  const needs_tie_break = needsTieBreak(cmap, voters.filter(({ is_node }) => is_node).length);
+  return { key, voters, needs_tie_break, ...(await findWitnessHosts(values.witness, voters)) };
 }
 
 /** Whether `me` and these hosts have most of the votes. A partition without them cannot fence `me`. Pure. */

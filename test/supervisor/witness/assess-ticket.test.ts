@@ -16,6 +16,7 @@ const settings = {
   hosts: [{ name: 'n3', votes: 1, ...endpoint }],
   unusable: [],
   voters: [],
+  needs_tie_break: false,
 };
 const engine = (silence_ms: number) =>
   ({ state: 'in-sync', peer: { connected: true, node: 'n1', silence_ms } }) as PairEngine;
