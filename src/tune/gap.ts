@@ -6,7 +6,7 @@ const WITNESS_MS = 1000;
 /** The scheduler, the promote action and the resumption of one guest. */
 const PROMOTION_MS = 600;
 /** The delay that each further VM of the cluster adds to a promotion, on average. */
-const PER_VM_MS = 200;
+const PER_VM_MS = 400;
 /** Pacemaker starts an instance on a spare node before it promotes the replica. */
 const SPARE_START_MS = 250;
 /** The CIB update with which a primary gives up its replica. */

@@ -98,7 +98,7 @@ test('without a third machine, the text shows what a witness would gain', () => 
 
 test('doctor has one finding for all VMs, and none without a VM', () => {
   expect(examineGap(evidenceOf({ ...TUNED, vms: 2 })).map(({ says }) => says)).toEqual([
-    'clients wait about 3.1 s if a primary fails, and 1 s if a secondary fails; see: kemari tune',
+    'clients wait about 3.3 s if a primary fails, and 1 s if a secondary fails; see: kemari tune',
   ]);
   expect(examineGap(evidenceOf({ vms: 0 }))).toEqual([]);
 });
