@@ -11,7 +11,7 @@ test.each([
   ['runs in step', 5_000, 5_000, false],
   ['runs ahead', 5_000, 60_000, false],
   ['drifts for an hour', 3_600_000, 3_598_000, false],
-  ['stands still for two seconds', 5_000, 3_000, true],
+  ['stops for two seconds', 5_000, 3_000, true],
   ['goes back', 200, -60_000, true],
 ])('a witness whose clock %s', (_, local_ms, witness_ms, expected) => {
   expect(hasLostTime({ at: 1e6, clock_ms: 9e6 }, 1e6 + local_ms, 9e6 + witness_ms)).toBe(expected);
