@@ -32,11 +32,11 @@ export class ResourceState {
   readonly health: GuestHealth;
   readonly publisher: Publisher;
   readonly bootWatch: BootWatch;
+  readonly replica: ReplicaWatch;
   readonly earlyResume: EarlyResume;
   readonly outdateRequest: OutdateRequest;
   readonly #parts: SupervisorParts;
   readonly #cleanup: FailureCleanup;
-  readonly #replica: ReplicaWatch;
   /** Serializes the steps that a demote waits for while it occupies the main queue. */
   readonly #duringDemotion = new SerialQueue();
   readonly #onRefresh: (engine: EngineStatus) => void;
@@ -55,7 +55,7 @@ export class ResourceState {
     this.health = new GuestHealth(parts.log);
     this.bootWatch = new BootWatch(parts);
     this.publisher = new Publisher(parts, this.bootWatch);
-    this.#replica = new ReplicaWatch(
+    this.replica = new ReplicaWatch(
       parts.launch.shared_disks,
       (trouble) => {
         this.publisher.noteDisks(trouble);
@@ -232,7 +232,7 @@ export class ResourceState {
     const { session } = this.local;
     if (this.#phase !== 'running' || !session) return;
     const engine = await this.local.observe(session);
-    this.#replica.check(session, engine);
+    this.replica.check(session, engine);
     // A node that receives a new replica has written to the CIB anyway.
     if (!['in-sync', 'protected', 'frozen', 'solo'].includes(engine.state)) this.#cibHeldUntil = 0;
     try {

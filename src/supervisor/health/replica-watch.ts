@@ -20,6 +20,7 @@ export class ReplicaWatch {
   readonly #readStorage: () => Promise<readonly DiskStorage[]>;
   #checkedAt = monotonic();
   #isChecking = false;
+  #networkProblem: string | undefined;
 
   /**
    * @param disks the names of the shared disks
@@ -34,6 +35,16 @@ export class ReplicaWatch {
     this.#readStorage = readStorage;
     this.#disks = disks;
     this.#report = report;
+  }
+
+  /** Why a guest would be unreachable after a failover to this node. */
+  get networkProblem(): string | undefined {
+    return this.#networkProblem;
+  }
+
+  /** Records a fault of the guest's network on this node. Null clears it. It does not prevent a failover. */
+  noteNetwork(problem: string | null): void {
+    this.#networkProblem = problem ?? undefined;
   }
 
   /** Called about once a second. */
