@@ -1,29 +1,31 @@
 // The command line: npm run chaos -- --seed S --minutes M
 import yargs from 'yargs';
 import { adminStepOf } from './admin/plan.js';
+import type { GuestKind } from './guest.js';
 import { faultsNamed } from './plan.js';
 import { witnessFaultsNamed } from './witness/plan.js';
 
-export interface Arguments {
+export interface Arguments extends GuestKind {
   readonly seed: number;
   /** The time limit, if any. */
   readonly minutes: number | undefined;
   readonly steps: number | undefined;
   /** The first step to run, for reproducing a failure without the earlier steps. */
   readonly from: number;
-  /** Selects the database guest with this disk mode. */
-  readonly disk: 'shared' | 'replicated' | undefined;
   /** Selects faults whose name contains this text. */
   readonly fault: string;
   /** Mixes the faults with administrative actions. */
   readonly admin: boolean;
-  /** Runs the faults with sync_mode=compare. */
-  readonly compare: boolean;
   /** Runs the faults of a cluster with a witness. */
   readonly witness: boolean;
+  /** Cuts the primary's power each time that `kemari status --check` passes. */
+  readonly power_cuts: boolean;
   readonly pacemaker: '2.1' | '3.0';
   readonly json: boolean;
 }
+
+/** With flush=memory, a qcow2 image may lose its metadata when both hosts lose power. */
+export const defaultFormat = (compare: boolean): GuestKind['format'] => (compare ? 'raw' : 'qcow2');
 
 export async function parseArguments(words: readonly string[]): Promise<Arguments> {
   const given = await yargs([...words])
@@ -49,6 +51,16 @@ export async function parseArguments(words: readonly string[]): Promise<Argument
         choices: ['shared', 'replicated'] as const,
         describe: 'run a database workload with this disk mode',
       },
+      format: {
+        choices: ['qcow2', 'raw'] as const,
+        describe: "format of the guest's disk; only qcow2 uses the storage daemon",
+        defaultDescription: 'qcow2, or raw with --compare',
+      },
+      'power-cuts': {
+        type: 'boolean',
+        describe: "cut the primary's power whenever kemari status --check passes",
+        default: true,
+      },
       fault: { type: 'string', describe: 'run only steps whose name contains this text', default: '' },
       admin: {
         type: 'boolean',
@@ -73,7 +85,7 @@ export async function parseArguments(words: readonly string[]): Promise<Argument
       },
       json: { type: 'boolean', describe: 'print the result as JSON on the last line', default: false },
     })
-    .check(({ seed, minutes, steps, from, fault, admin, compare, witness, disk }) => {
+    .check(({ seed, minutes, steps, from, fault, admin, compare, witness, disk, format }) => {
       if (witness && (admin || compare))
         throw new Error('--witness cannot be combined with --admin or --compare');
       if (compare && (admin || disk === 'shared'))
@@ -84,8 +96,9 @@ export async function parseArguments(words: readonly string[]): Promise<Argument
       if (steps !== undefined && (!Number.isSafeInteger(steps) || steps < 1))
         throw new Error('--steps must be a positive integer');
       if (!Number.isSafeInteger(from) || from < 1) throw new Error('--from must be a positive integer');
-      const faults = witness ? witnessFaultsNamed(fault) : faultsNamed(fault, compare);
-      if (admin ? !adminStepOf(seed, 1, fault) : faults.length === 0)
+      const kind = { disk, format: format ?? defaultFormat(compare), compare };
+      const faults = (witness ? witnessFaultsNamed : faultsNamed)(fault, kind);
+      if (admin ? !adminStepOf(seed, 1, fault, kind) : faults.length === 0)
         throw new Error(`--fault: no step name contains "${fault}"`);
       return true;
     })
@@ -96,10 +109,15 @@ export async function parseArguments(words: readonly string[]): Promise<Argument
       'check database durability across 100 power failures',
     )
     .example('$0 --admin --pacemaker 3.0 --steps 50', 'run 50 faults and pcs commands on Pacemaker 3.0')
-    .example('$0 --witness --steps 100', 'run every fault of a cluster with a witness at least once')
+    .example('$0 --witness --steps 115', 'run every fault of a cluster with a witness at least once')
+    .example('$0 --fault lasting --steps 14', 'run each fault of an uplink, a bridge or a helper process')
     .strict()
     .version(false)
     .parse();
-  const { minutes = given.steps === undefined ? 10 : undefined, steps } = given;
-  return { ...given, minutes, steps };
+  const {
+    minutes = given.steps === undefined ? 10 : undefined,
+    steps,
+    format = defaultFormat(given.compare),
+  } = given;
+  return { ...given, minutes, steps, format, power_cuts: given.powerCuts };
 }

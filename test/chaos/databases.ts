@@ -1,4 +1,5 @@
 // Runs and verifies the database workload during a fault.
+import { join } from 'node:path';
 import { execa } from 'execa';
 import { ask } from '../lab/kemari/guest-shell.js';
 import type { Lab } from '../lab/lab.js';
@@ -21,10 +22,10 @@ export async function assertNoFileSystemErrors(lab: Lab): Promise<void> {
   if (errors !== '0') throw new Error(`the guest's file system has ${errors} errors`);
 }
 
-/** Waits until the image is identical on all nodes. The guest must have stopped writing. */
+/** Waits until the image has the same contents on both nodes. The guest must have stopped writing. */
 export async function waitForEqualCopies(lab: Lab, image: string): Promise<void> {
-  const sums = () => Promise.all(lab.nodes.map((name) => lab.node(name).run(['sha256sum', image])));
-  await waitFor('equal copies', async () => new Set(await sums()).size === 1, WAIT);
+  const copies = lab.nodes.map((node) => lab.onDisk(node, image));
+  await waitFor('equal copies', () => execa('qemu-img', ['compare', '--force-share', ...copies]), WAIT);
 }
 
 /** Checks that the idle guest's disk is identical on both hosts, then shuts it down and runs fsck. */
@@ -36,22 +37,23 @@ export async function shutDownAndCheckDisk(guest: ProtectedGuest, disk_mode: Dis
   await waitForEqualCopies(lab, image);
   await lab.node(node).run(['pcs', 'resource', 'disable', `${resource}-clone`]);
   await lab.settled(WAIT.timeout_ms);
+  const raw = join(lab.run, 'disk.raw');
   // Stopping the resource switches the guest over, so the other node has its last writes.
-  await execa('/sbin/e2fsck', ['-fn', lab.onDisk(guest.other(node), image)]);
+  await execa('qemu-img', ['convert', '-O', 'raw', lab.onDisk(guest.other(node), image), raw]);
+  await execa('/sbin/e2fsck', ['-fn', raw]);
 }
 
 /**
- * Injects a fault under the database workload. Also throws if an acknowledged write is missing or an unrequested one
+ * Runs `inject` under the database workload. Also throws if an acknowledged write is missing or an unrequested one
  * exists.
  */
-export async function injectFaultWithWrites(
-  guest: ProtectedGuest,
+export async function withWrites<T>(
+  { lab }: ProtectedGuest,
   fault: Fault,
-  timing: FaultTiming,
-): Promise<Outcome> {
-  const { lab } = guest;
+  inject: () => Promise<T>,
+): Promise<T> {
   const verifiers = await openVerifiers(lab);
-  const result = await injectFault(guest, fault, timing);
+  const result = await inject();
   for (const verifier of verifiers) {
     if (fault.mayReboot) await verifier.closeAfterOutage();
     else {
@@ -62,3 +64,9 @@ export async function injectFaultWithWrites(
   await assertNoFileSystemErrors(lab);
   return result;
 }
+
+export const injectFaultWithWrites = (
+  guest: ProtectedGuest,
+  fault: Fault,
+  timing: FaultTiming,
+): Promise<Outcome> => withWrites(guest, fault, () => injectFault(guest, fault, timing));

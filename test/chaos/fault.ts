@@ -1,5 +1,6 @@
 // Fault types and injection helpers.
 import type { Traffic } from '../lab/traffic/traffic.js';
+import { waitFor } from '../lab/wait-for.js';
 import type { ProtectedGuest } from '../scenarios/protected-guest.js';
 
 /** The node roles at the start of a fault, and the client traffic. */
@@ -22,6 +23,8 @@ export interface Fault<Context extends FaultContext = FaultContext> {
   readonly mayReboot?: true;
   /** The fault relies on Corosync's two_node, with which both sides of a partition keep quorum. */
   readonly needsTwoNode?: true;
+  /** Kemari must repair or report the fault, so a chaos run evaluates `kemari status --check` while it is present. */
+  readonly lasts?: true;
 }
 
 export type Side = 'primary' | 'secondary';
@@ -34,6 +37,9 @@ const PROCESSES = {
   QEMU: 'pgrep -f "^/usr/bin/qemu-system"',
   follower: 'pgrep --newest -f "^/usr/bin/qemu-system"',
   supervisor: 'pgrep -f "^/[^ ]*kemari supervise"',
+  swtpm: 'pidof swtpm',
+  nft: 'pidof nft',
+  'storage daemon': 'pidof qemu-storage-daemon',
 } as const;
 export type Process = keyof typeof PROCESSES;
 
@@ -61,6 +67,19 @@ export function signal(
   name: 'KILL' | 'STOP' | 'CONT',
 ): Promise<unknown> {
   return onHost(context, side, `kill -${name} $(${PROCESSES[what]})`);
+}
+
+/** Exceeds a failover on a loaded machine, plus the longest retransmission interval of the client. */
+const REACHABLE_TIMEOUT_MS = 40_000;
+
+/** Waits until the guest answers a request that the client sends from now on. Throws if the connection breaks. */
+export async function answersAgain({ traffic: { answers } }: FaultContext): Promise<void> {
+  const since_ms = Date.now();
+  const hasEnded = () =>
+    (answers.list.at(-1)?.sent_ms ?? 0) > since_ms || answers.verdict.broken !== undefined;
+  await waitFor('the guest to be reachable', hasEnded, { timeout_ms: REACHABLE_TIMEOUT_MS, interval_ms: 10 });
+  const { broken } = answers.verdict;
+  if (broken !== undefined) throw new Error(`the connection to the guest broke: ${broken}`);
 }
 
 /** Ignores errors from a cleanup step, because its host may have been fenced. */

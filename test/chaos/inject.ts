@@ -26,13 +26,15 @@ export interface Pace {
 }
 
 const FULL_SPEED: Pace = { interval_us: 0, replies: 50 };
+/** Leaves CPU time for the cluster. */
+export const SLOW_PACE: Pace = { interval_us: 20_000, replies: 5 };
 
 /** The duration of a fault, the delay before it, and the pace of the traffic. */
 export interface FaultTiming {
   readonly holds_ms: number;
   readonly rest_ms?: number;
   readonly pace?: Pace;
-  /** No node fails, so the cluster has recovered as soon as the DC is idle. That check is seconds faster. */
+  /** No fencing is outstanding, so the cluster has recovered as soon as the DC is idle. That check is seconds faster. */
   readonly is_planned?: boolean;
 }
 
@@ -117,10 +119,14 @@ async function injectAndVerify(
   if (hasEnded) await assertNoRollback(guest, traffic.answers);
   await detector.check();
   const moved = now !== primary;
-  if (fault.then !== undefined && fault.then !== 'either' && moved !== (fault.then === 'moves'))
-    throw new Error(`the guest has ${moved ? 'moved' : 'stayed'} unexpectedly`);
+  assertPlacement(fault, moved);
   const gap_ms = Math.round(gapOf(traffic.answers, began_ms, hasEnded ? up_ms : undefined));
   return { fault: fault.name, holds_ms, gap_ms, protected_after_ms, moved };
+}
+
+export function assertPlacement({ then }: Pick<Fault, 'then'>, moved: boolean): void {
+  if (then !== undefined && then !== 'either' && moved !== (then === 'moves'))
+    throw new Error(`the guest has ${moved ? 'moved' : 'stayed'} unexpectedly`);
 }
 
 /** After a broken connection, checks that the counter restarted at 1 (reboot) or continued without a rollback. */

@@ -1,11 +1,12 @@
 // npm run chaos: injects random faults under traffic. After each fault, the guest must be protected again with no lost
-// or repeated replies. With --admin, most steps are administrative actions.
+// or repeated replies. A power cut then tests `kemari status --check`. With --admin, most steps are administrative
+// actions.
 import { percentilesOf } from '../lab/traffic/answers.js';
 import { ProtectedGuest } from '../scenarios/protected-guest.js';
 import { ADMIN_CLUSTER } from './admin/cluster.js';
-import { parseArguments } from './arguments.js';
+import { defaultFormat, parseArguments } from './arguments.js';
 import { adminCampaign, faultCampaign, witnessCampaign } from './campaigns.js';
-import type { Outcome } from './inject.js';
+import { countChecks, describeCheck, type CheckedOutcome } from './status-check.js';
 import { writeStory } from './timeline.js';
 import { WITNESS_CLUSTER } from './witness/cluster.js';
 
@@ -19,6 +20,8 @@ const {
   steps = STEPS_MAX,
   from,
   disk,
+  format,
+  power_cuts,
   fault,
   admin,
   compare,
@@ -36,6 +39,8 @@ const command = [
   ...(witness ? ['--witness'] : []),
   ...(pacemaker === '2.1' ? [] : [`--pacemaker ${pacemaker}`]),
   ...(disk === undefined ? [] : [`--disk ${disk}`]),
+  ...(format === defaultFormat(compare) ? [] : [`--format ${format}`]),
+  ...(power_cuts ? [] : ['--no-power-cuts']),
   ...(fault === '' ? [] : [`--fault ${JSON.stringify(fault)}`]),
 ].join(' ');
 console.log(`seed ${seed}; to reproduce, run: ${command}`);
@@ -49,7 +54,7 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
     void guest.lab.down().then(() => process.exit(130));
   });
 
-const outcomes: Outcome[] = [];
+const outcomes: CheckedOutcome[] = [];
 let failure: { step: number; fault: string; log: string } | undefined;
 /** The part of the run that is in progress, for the report of a failure. */
 let current = { step: from, name: 'setup', title: 'setup', began_ms: Date.now() };
@@ -66,9 +71,10 @@ try {
     };
     const outcome = await inject();
     outcomes.push(outcome);
-    const { gap_ms, protected_after_ms, remarks = [] } = outcome;
+    const { gap_ms, protected_after_ms, remarks = [], status_checks } = outcome;
     const times = `${gap_ms} ms downtime, protected after ${(protected_after_ms / 1000).toFixed(1)} s`;
     console.log(`${current.title}: ${[times, ...remarks].join(', ')}`);
+    for (const check of status_checks) console.log(`        ${describeCheck(check)}`);
   }
   current = { ...current, name: 'final check', title: 'final check' };
   const summary = await campaign.finish();
@@ -84,9 +90,14 @@ try {
 } finally {
   await guest.lab.down({ keepLogs: failure !== undefined });
 }
+const status_check = countChecks(outcomes.flatMap(({ status_checks }) => status_checks));
+console.log(
+  `kemari status --check passed ${status_check.passed} times and refused ${status_check.refused} times; ` +
+    `the guest survived ${status_check.power_cuts} power cuts after it, ${status_check.power_cuts_during_faults} of them during a fault`,
+);
 const gaps = percentilesOf(outcomes.map(({ gap_ms }) => gap_ms));
 console.log(
   `${outcomes.length} ${admin ? 'steps' : 'faults'} survived, ${failure ? 1 : 0} failed; downtime: p50 ${gaps.p50} ms, longest ${gaps.max} ms`,
 );
-if (json) console.log(JSON.stringify({ seed, outcomes, failure: failure ?? null }));
+if (json) console.log(JSON.stringify({ seed, outcomes, failure: failure ?? null, status_check }));
 process.exitCode = failure ? 1 : 0;

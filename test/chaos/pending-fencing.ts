@@ -3,9 +3,26 @@
 import { descendants, parseXml } from '../../src/common/xml.js';
 import type { Lab } from '../lab/lab.js';
 import { waitFor } from '../lab/wait-for.js';
+import type { FaultContext } from './fault.js';
+
+/** The seconds in this file override the duration of the node's fence requests. See fence_lab. */
+export const FENCE_DELAY = '/run/fence_lab.delay_s';
 
 /** Without --verbose, the history lists only the last completed action. */
 const HISTORY = ['stonith_admin', '--history', '*', '--verbose', '--output-as=xml'];
+
+/** Waits until the fence device has powered off one of `nodes` after `since_ms`. */
+export async function poweredOff(
+  { guest: { lab } }: FaultContext,
+  since_ms: number,
+  nodes = lab.nodes,
+): Promise<void> {
+  const isOff = async () =>
+    (await lab.events()).some(
+      ({ time_ms, event, node }) => time_ms >= since_ms && event === 'off' && nodes.includes(node),
+    );
+  await waitFor(`${nodes.join(' or ')} to be fenced`, isOff, { timeout_ms: 60_000 });
+}
 
 /** Waits until no node has a pending fencing request, and until Pacemaker runs on every node. */
 export async function fencingFinished(lab: Lab, timeout_ms: number): Promise<void> {

@@ -5,6 +5,7 @@ import type { Lab } from '../lab/lab.js';
 import { adminStepOf } from './admin/plan.js';
 import { parseArguments } from './arguments.js';
 import { FORMER_NAMES } from './former-names.js';
+import { DEFAULT_GUEST, type GuestKind } from './guest.js';
 import { faultsNamed, planOf } from './plan.js';
 import { writeStory } from './timeline.js';
 
@@ -19,6 +20,25 @@ test('the seed determines the fault sequence', () => {
   expect(new Set(steps(17).map(({ name }) => name)).size).toBeGreaterThan(15);
   for (let number = 1; number < 30; number += 1)
     expect(planOf(17, number, 'power of the').fault.name).toContain('power of the');
+});
+
+test('70 steps have every lasting fault once', () => {
+  const lasting = (steps: number, named: string) =>
+    Array.from({ length: steps }, (_, index) => planOf(17, index + 1, named).fault)
+      .filter(({ lasts }) => lasts)
+      .map(({ name }) => name);
+  const all = faultsNamed('lasting').map(({ name }) => name);
+  expect(lasting(70, '').toSorted()).toEqual(all.toSorted());
+  expect(lasting(14, 'lasting').toSorted()).toEqual(all.toSorted());
+});
+
+test.for<[Partial<GuestKind>, string, number]>([
+  [{}, 'storage daemon', 2],
+  [{ disk: 'shared' }, 'storage daemon of the secondary', 0],
+  [{ format: 'raw' }, 'storage daemon', 0],
+  [{ compare: true }, 'swtpm', 0],
+])('a guest with %j has the faults of its helper processes: %s, %i', ([kind, name, count]) => {
+  expect(faultsNamed(name, { ...DEFAULT_GUEST, ...kind })).toHaveLength(count);
 });
 
 test('every former name selects its fault', () => {

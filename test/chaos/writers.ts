@@ -2,30 +2,32 @@
 import { BACKEND_NAMES, WriteVerifier, type BackendName } from '../lab/traffic/write-verifier.js';
 import type { DiskMode, ProtectedGuest } from '../scenarios/protected-guest.js';
 import { assertNoFileSystemErrors, shutDownAndCheckDisk, waitForEqualCopies } from './databases.js';
+import { IMAGE } from './guest.js';
 
-/** The disk mode of the database guest, or the replicated image of the small guest. */
-type Disk = DiskMode | { readonly image: string };
+/** The pause after each entry leaves CPU time for the cluster, and limits the growth of the disk. */
+const PAUSE_S = 0.15;
+
+/** The small guest writes at most this much with that pause. */
+export const DISK_MIB_PER_MINUTE = 2;
 
 export class Writers {
   readonly #guest: ProtectedGuest;
-  readonly #disk: Disk;
-  readonly #pause_s: number;
+  readonly #disk: DiskMode | undefined;
   #verifiers: readonly WriteVerifier[] = [];
   #promotions = 0;
   /** The first boot is requested. */
   #boots = 1;
 
-  private constructor(guest: ProtectedGuest, disk: Disk, pause_s: number) {
+  private constructor(guest: ProtectedGuest, disk: DiskMode | undefined) {
     this.#guest = guest;
     this.#disk = disk;
-    this.#pause_s = pause_s;
   }
 
-  /** Each writer pauses for `pause_s` after each entry. */
-  static async start(guest: ProtectedGuest, disk: Disk, pause_s: number): Promise<Writers> {
+  /** @param disk the disk mode of the database guest, or undefined for the small guest */
+  static async start(guest: ProtectedGuest, disk: DiskMode | undefined): Promise<Writers> {
     // As in traffic.c, cap the retransmission backoff of the writers. Kernels before Linux 6.15 lack this setting.
     await guest.lab.client.exec(['sh', '-c', 'echo 5000 >/proc/sys/net/ipv4/tcp_rto_max_ms']);
-    const writers = new Writers(guest, disk, pause_s);
+    const writers = new Writers(guest, disk);
     await writers.#openVerifiers();
     return writers;
   }
@@ -40,8 +42,8 @@ export class Writers {
   async finish(): Promise<string> {
     await Promise.all(this.#verifiers.map((verifier) => verifier.close()));
     await this.#checkBoots(false);
-    if (typeof this.#disk === 'string') await shutDownAndCheckDisk(this.#guest, this.#disk);
-    else await waitForEqualCopies(this.#guest.lab, this.#disk.image);
+    if (this.#disk !== undefined) await shutDownAndCheckDisk(this.#guest, this.#disk);
+    else await waitForEqualCopies(this.#guest.lab, IMAGE);
     const writes = this.#verifiers.reduce((sum, { entries }) => sum + entries, 0);
     return `${this.#boots} requested boots and no other; all ${writes} acknowledged writes are on both nodes`;
   }
@@ -63,17 +65,17 @@ export class Writers {
     await Promise.all(
       this.#verifiers.map((verifier) => (mayHaveRebooted ? verifier.closeAfterOutage() : verifier.close())),
     );
-    if (typeof this.#disk === 'string') await assertNoFileSystemErrors(this.#guest.lab);
+    if (this.#disk !== undefined) await assertNoFileSystemErrors(this.#guest.lab);
     await this.#openVerifiers();
   }
 
   async #openVerifiers(): Promise<void> {
-    const names: readonly BackendName[] = typeof this.#disk === 'string' ? BACKEND_NAMES : ['file'];
+    const names: readonly BackendName[] = this.#disk !== undefined ? BACKEND_NAMES : ['file'];
     this.#promotions = await this.#guest.promotions();
     this.#verifiers = await Promise.all(
       names.map((name, index) =>
         WriteVerifier.open(this.#guest.lab, name, {
-          pause_s: this.#pause_s,
+          pause_s: PAUSE_S,
           first: this.#verifiers[index]?.entries,
         }),
       ),

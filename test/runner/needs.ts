@@ -65,7 +65,8 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
         ...(/ --pacemaker[ =]3/.test(line) ? ['debian-13'] : []),
       ];
       const quorum = / --(admin|witness)/.test(line) ? QUORUM_DEVICE : [];
-      return withGuests([...(images.length > 0 ? bootstrap : CLUSTER), ...quorum], ['build', ...images]);
+      const packages = [...(images.length > 0 ? bootstrap : CLUSTER), ...quorum, 'swtpm', 'nftables'];
+      return withGuests(packages, ['build', ...images]);
     }
     case 'bench': {
       if (args.includes('--kvm')) {

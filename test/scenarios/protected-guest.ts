@@ -15,7 +15,8 @@ import { waitFor } from '../lab/wait-for.js';
 export const RESOURCE = 'vm1';
 const PROTECT_TIMEOUT_MS = 90_000;
 /** The disk size of the database guest. Must match its build script. */
-const SYSTEM_SIZE = '1G';
+export const SYSTEM_SIZE = '1G';
+export const SYSTEM_IMAGE = '/run/project/cache/guest-disk/disk.img';
 /** The image path of the database guest for each disk mode. */
 export const DATABASES = { shared: '/srv/vm1.img', replicated: '/var/lib/vm1.img' } as const;
 export type DiskMode = keyof typeof DATABASES;
@@ -83,9 +84,7 @@ export class ProtectedGuest {
   ): Promise<void> {
     const source = DATABASES[disk_mode];
     const [first = '', ...others] = this.lab.machines;
-    await this.lab
-      .node(first)
-      .run(['cp', '--sparse=always', '/run/project/cache/guest-disk/disk.img', source]);
+    await this.lab.node(first).run(['cp', '--sparse=always', SYSTEM_IMAGE, source]);
     if (disk_mode === 'replicated')
       for (const node of others) await this.lab.node(node).run(['truncate', '-s', SYSTEM_SIZE, source]);
     await this.create({ disk: { source, has_system: true }, memory_mib }, { disk_mode, ...parameters });

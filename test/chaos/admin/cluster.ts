@@ -3,7 +3,8 @@ import { domainPath } from '../../lab/kemari/domain.js';
 import { SYNC_KEY } from '../../lab/kemari/install.js';
 import type { Lab } from '../../lab/lab.js';
 import type { LabOptions } from '../../lab/settings.js';
-import type { DiskMode, ProtectedGuest } from '../../scenarios/protected-guest.js';
+import type { ProtectedGuest } from '../../scenarios/protected-guest.js';
+import { createGuest, type GuestOptions } from '../guest.js';
 import { STORAGE, colocate } from './action.js';
 
 /** The timeouts are shorter than Corosync's defaults to keep the steps short. Nodes fail only while there are two. */
@@ -17,35 +18,19 @@ export const ADMIN_CLUSTER: LabOptions = {
   consensus_ms: 300,
 };
 
-/** The small guest's disk. */
-export const IMAGE = '/var/lib/vm1.img';
-
 /** Alternative values for the parameters that name a file or a host. */
 export const OTHER_CONFIG = '/etc/kemari/other.xml';
 export const OTHER_KEY = '/etc/kemari/other.key';
 export const SUFFIX = '-sync';
 
-export interface GuestOptions {
-  /** Selects the database guest with this disk mode. */
-  readonly disk: DiskMode | undefined;
-  /** The size of the small guest's disk. */
-  readonly disk_mib: number;
-}
-
 /** Creates the storage clone and the VM, and returns when the guest is protected. */
-export async function createResources(
-  guest: ProtectedGuest,
-  { disk, disk_mib }: GuestOptions,
-): Promise<void> {
+export async function createResources(guest: ProtectedGuest, options: GuestOptions): Promise<void> {
   const { lab, resource } = guest;
   const pcs = (line: string) => lab.node('n1').run(['pcs', ...line.split(' ')]);
   const everywhere = (command: readonly string[], input = '') =>
     Promise.all(lab.machines.map((node) => lab.node(node).run(command, { input })));
   await pcs(`resource create ${STORAGE} ocf:pacemaker:Dummy op_sleep=1 clone`);
-  if (disk === undefined) {
-    await everywhere(['truncate', '-s', `${disk_mib}M`, IMAGE]);
-    await guest.create({ disk: { source: IMAGE } }, { disk_mode: 'replicated' });
-  } else await guest.createWithDatabases(disk);
+  await createGuest(guest, options);
   await pcs(`constraint order ${STORAGE}-clone then ${resource}-clone`);
   await pcs(colocate(`${resource}-clone`));
 

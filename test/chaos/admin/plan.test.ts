@@ -14,9 +14,10 @@ test('the seed determines the steps', () => {
   expect(adminStepOf(17, 9, 'standby')?.fault.name).toContain('standby');
 });
 
-test('every round changes every parameter, and takes less than 100 steps', () => {
+test('every round changes every parameter, and takes less than 110 steps', () => {
   const names = namesOf(17);
-  expect(names.length).toBeLessThan(100);
+  expect(names.length).toBeLessThan(110);
+  expect(names.filter((name) => name.startsWith('lasting fault'))).toHaveLength(8);
   const isChanged = (parameter: string) =>
     names.some((name) => new RegExp(`^(brief )?parameter ${parameter}=`).test(name));
   expect(parameterList.map(([name]) => name).filter((name) => !isChanged(name))).toEqual([]);

@@ -4,6 +4,8 @@ import fc from 'fast-check';
 import { SIDES, otherSide, type Fault, type Side } from '../fault.js';
 import { cables, killed, powerLost } from '../faults.js';
 import { matchesName } from '../former-names.js';
+import { DEFAULT_GUEST, type GuestKind } from '../guest.js';
+import { lastingFaults } from '../lasting-faults.js';
 import { faultsNamed } from '../plan.js';
 import type { Action, AdminContext } from './action.js';
 import { NODE_ACTIONS } from './nodes.js';
@@ -20,6 +22,7 @@ export interface AdminStep {
 }
 
 const FAULTS_PER_ROUND = 9;
+const LASTING_PER_ROUND = 8;
 const OVERLAPS_PER_ROUND = 6;
 /** A search for a name gives up after this many rounds. */
 const ROUNDS_MAX = 500;
@@ -67,29 +70,43 @@ const overlapping = fc
 const overlap = fc
   .tuple(singleFault, overlapping)
   .map(([[fault, side], action]) => during(fault, side, action));
-const anyFault = fc.constantFrom(...faultsNamed('').filter(({ needsTwoNode }) => !needsTwoNode));
+const anyFault = fc.constantFrom(
+  ...faultsNamed('').filter(({ needsTwoNode, lasts }) => !needsTwoNode && !lasts),
+);
 
 const held = (fault: fc.Arbitrary<Fault<AdminContext>>, max_ms: number) =>
   fc.record({ fault, holds_ms: fc.integer({ min: 0, max: max_ms }), is_planned: fc.constant(max_ms === 0) });
 
-const ROUND = fc
-  .tuple(
-    ...ACTIONS.map((action) => held(action, 0)),
-    ...Array.from({ length: FAULTS_PER_ROUND }, () => held(anyFault, 6000)),
-    ...Array.from({ length: OVERLAPS_PER_ROUND }, () => held(overlap, 2000)),
-  )
-  .chain((steps) => fc.shuffledSubarray(steps, { minLength: steps.length }));
+const lastingSteps = (kind: GuestKind) =>
+  fc
+    .subarray([...lastingFaults(kind)], { minLength: LASTING_PER_ROUND, maxLength: LASTING_PER_ROUND })
+    .map((faults) => faults.map((fault): AdminStep => ({ fault, holds_ms: 0, is_planned: false })));
 
-export function roundOf(seed: number, number: number): readonly AdminStep[] {
+const OTHER_STEPS = fc.tuple(
+  ...ACTIONS.map((action) => held(action, 0)),
+  ...Array.from({ length: FAULTS_PER_ROUND }, () => held(anyFault, 6000)),
+  ...Array.from({ length: OVERLAPS_PER_ROUND }, () => held(overlap, 2000)),
+);
+
+export function roundOf(seed: number, number: number, kind = DEFAULT_GUEST): readonly AdminStep[] {
+  const round = fc
+    .tuple(OTHER_STEPS, lastingSteps(kind))
+    .map(([others, lasting]) => [...others, ...lasting])
+    .chain((steps) => fc.shuffledSubarray(steps, { minLength: steps.length }));
   // fast-check favours small numbers unless `unbiased` is set.
-  return fc.sample(ROUND, { seed: seed * 10_000 + number, numRuns: 1, unbiased: true }).flat();
+  return fc.sample(round, { seed: seed * 10_000 + number, numRuns: 1, unbiased: true }).flat();
 }
 
 /** Returns step `number` of a seed, counting only the steps whose name contains `named`. */
-export function adminStepOf(seed: number, number: number, named = ''): AdminStep | undefined {
+export function adminStepOf(
+  seed: number,
+  number: number,
+  named = '',
+  kind = DEFAULT_GUEST,
+): AdminStep | undefined {
   let left = number;
   for (let round = 0, misses = 0; misses < ROUNDS_MAX; round += 1) {
-    const steps = roundOf(seed, round).filter(({ fault }) => matchesName(fault.name, named));
+    const steps = roundOf(seed, round, kind).filter(({ fault }) => matchesName(fault.name, named));
     if (left <= steps.length) return steps[left - 1];
     left -= steps.length;
     misses = steps.length === 0 ? misses + 1 : 0;

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { setUpWitnesses, type Witness } from '../../lab/kemari/witness.js';
 import type { LabOptions } from '../../lab/settings.js';
 import type { DiskMode, ProtectedGuest } from '../../scenarios/protected-guest.js';
+import { createGuest, type GuestKind } from '../guest.js';
 
 export const WITNESS_CLUSTER: LabOptions = {
   qdevice: true,
@@ -21,11 +22,15 @@ const MEMORY_MIB = 256;
 const LOAD_CHECK_INTERVAL_MS = 30_000;
 
 /** Starts the witness and the database guest, tunes the cluster, and returns when the pair is armed. */
-export async function createArmedGuest(guest: ProtectedGuest, disk: DiskMode): Promise<Witness> {
+export async function createArmedGuest(
+  guest: ProtectedGuest,
+  disk: DiskMode,
+  format: GuestKind['format'],
+): Promise<Witness> {
   const { lab } = guest;
   const [witness] = await setUpWitnesses(lab);
   if (!witness) throw new Error('the test cluster has no witness');
-  await guest.createWithDatabases(disk, {}, MEMORY_MIB);
+  await createGuest(guest, { disk, format, compare: false, memory_mib: MEMORY_MIB });
   await lab.node('n1').run(['kemari', 'tune', '--apply']);
   await Promise.all([guest.armed(), sleep(LOAD_CHECK_INTERVAL_MS)]);
   return witness;

@@ -1,13 +1,13 @@
 // Hosts that continue after their peer has used the witness, and host failures together with a second fault.
 import { waitFor } from '../../lab/wait-for.js';
 import { SIDES, command, onHost, otherSide, signal, type Side } from '../fault.js';
+import { FENCE_DELAY, poweredOff } from '../pending-fencing.js';
 import { assertNoOutput, powerOnAll } from '../sequences/steps.js';
 import {
   WAIT,
   afterLossOf,
   answers,
   disarmed,
-  poweredOff,
   witnessDoes,
   type WitnessContext,
   type WitnessFault,
@@ -38,7 +38,6 @@ async function hangUntilReplaced(context: WitnessContext, side: Side): Promise<v
 
 /** Leaves time to restart the witness before the host is powered off. */
 const SLOWER_FENCING_S = 8;
-const FENCE_DELAY = '/run/fence_lab.delay_s';
 
 /** The host has missed its peer's grant, and still has its copy of the guest. */
 const continues = (side: Side, isEmptied: boolean): WitnessFault => ({

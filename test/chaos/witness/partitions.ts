@@ -1,7 +1,8 @@
 // One-way and partial partitions among the three machines. The guest survives each of them without a witness too.
 import { QUORUM_HOST, type Path } from '../../lab/partitions.js';
 import { SIDES, otherSide, type Side } from '../fault.js';
-import { afterLossOf, answers, poweredOff, WAIT, type WitnessContext, type WitnessFault } from './steps.js';
+import { poweredOff } from '../pending-fencing.js';
+import { afterLossOf, answers, WAIT, type WitnessContext, type WitnessFault } from './steps.js';
 import { untilDisarmed } from './third-machine.js';
 
 /** The paths from one side to another machine. */

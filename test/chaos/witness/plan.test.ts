@@ -15,8 +15,8 @@ test('each round runs every fault once, in an order that the seed determines', (
   expect(roundOf(18, 0)).not.toEqual(first);
 });
 
-test('100 steps cover every fault', () => {
-  expect(NAMES.length).toBeLessThanOrEqual(100);
+test('115 steps cover every fault', () => {
+  expect(NAMES.length).toBeLessThanOrEqual(115);
 });
 
 test('a name restricts the rounds to its faults', () => {

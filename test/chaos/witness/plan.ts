@@ -4,6 +4,8 @@ import fc from 'fast-check';
 import type { Fault } from '../fault.js';
 import { CLOCKS, FAULTS } from '../faults.js';
 import { matchesName } from '../former-names.js';
+import { DEFAULT_GUEST } from '../guest.js';
+import { lastingFaults } from '../lasting-faults.js';
 import { HOSTS } from './hosts.js';
 import { PARTITIONS } from './partitions.js';
 import type { WitnessFault } from './steps.js';
@@ -42,12 +44,12 @@ const WITNESS_FAULTS: readonly WitnessFault[] = [
   ...HOSTS,
 ];
 
-export const witnessFaultsNamed = (text: string): readonly WitnessFault[] =>
-  WITNESS_FAULTS.filter(({ name }) => matchesName(name, text));
+export const witnessFaultsNamed = (text: string, kind = DEFAULT_GUEST): readonly WitnessFault[] =>
+  [...WITNESS_FAULTS, ...lastingFaults(kind)].filter(({ name }) => matchesName(name, text));
 
 /** Returns step `number` of a seed, among the faults whose name contains `named`. */
-export function witnessStepOf(seed: number, number: number, named = ''): WitnessStep {
-  const steps = witnessFaultsNamed(named).map((fault) =>
+export function witnessStepOf(seed: number, number: number, named = '', kind = DEFAULT_GUEST): WitnessStep {
+  const steps = witnessFaultsNamed(named, kind).map((fault) =>
     fc.record({ fault: fc.constant(fault), holds_ms: fc.integer({ min: 0, max: fault.holds_ms_max ?? 0 }) }),
   );
   const round = fc.tuple(...steps).chain((all) => fc.shuffledSubarray(all, { minLength: all.length }));

@@ -7,15 +7,13 @@ import { waitFor } from '../../lab/wait-for.js';
 import { OutputMonitor } from '../../scenarios/output-monitor.js';
 import type { DiskMode, ProtectedGuest } from '../../scenarios/protected-guest.js';
 import { ignoreErrors, type Fault } from '../fault.js';
-import { injectFault, type Checks, type Outcome } from '../inject.js';
+import type { GuestKind } from '../guest.js';
+import { SLOW_PACE, type Checks } from '../inject.js';
+import { checkAfterStep, injectChecked, type CheckedOutcome } from '../status-check.js';
 import { Writers } from '../writers.js';
 import { createArmedGuest } from './cluster.js';
 import type { WitnessStep } from './plan.js';
 import { WAIT } from './steps.js';
-
-/** The pauses leave CPU time for the cluster, and limit the growth of the disk. */
-const PACE = { interval_us: 20_000, replies: 5 };
-const WRITE_PAUSE_S = 0.15;
 
 /** Supervisor log fields that show the use of the witness, and their descriptions. */
 const USES = {
@@ -37,12 +35,16 @@ export class WitnessSession {
     this.#writers = writers;
   }
 
-  static async start(guest: ProtectedGuest, disk: DiskMode): Promise<WitnessSession> {
-    const witness = await createArmedGuest(guest, disk);
-    return new WitnessSession(guest, disk, witness, await Writers.start(guest, disk, WRITE_PAUSE_S));
+  static async start(
+    guest: ProtectedGuest,
+    disk: DiskMode,
+    format: GuestKind['format'],
+  ): Promise<WitnessSession> {
+    const witness = await createArmedGuest(guest, disk, format);
+    return new WitnessSession(guest, disk, witness, await Writers.start(guest, disk));
   }
 
-  async run({ fault, holds_ms }: WitnessStep): Promise<Outcome> {
+  async run({ fault, holds_ms }: WitnessStep, power_cuts: boolean): Promise<CheckedOutcome> {
     const guest = this.#guest;
     const more = { witness: this.#witness, partitions: new Partitions(guest.lab), disk: this.#disk };
     const step: Fault = {
@@ -53,16 +55,21 @@ export class WitnessSession {
     const is_planned = fault.isHarmless === true;
     const before = { uses: await this.#uses(), late_frames: this.#late_frames };
     const pair = is_planned && (await this.#describePair());
-    const outcome = await injectFault(guest, step, { holds_ms, pace: PACE, is_planned }, this.#checks());
-    await this.#writers.check(fault.mayReboot === true);
+    const timing = { holds_ms, pace: SLOW_PACE, is_planned, power_cuts };
+    const outcome = await injectChecked(guest, step, timing, this.#checks());
     if (pair !== false) await this.#assertUnchanged(pair);
-    const uses = [...(await this.#uses())].filter(([use, count]) => count > (before.uses.get(use) ?? 0));
-    const remarks = uses.map(([use]): string => use);
-    if (this.#disk === 'shared' && remarks.includes(USES['"before_fencing":true']))
+    const remarks = await this.#usesSince(before.uses);
+    const last_check = await checkAfterStep(guest, power_cuts, this.#checks());
+    await this.#writers.check(fault.mayReboot === true);
+    if (
+      this.#disk === 'shared' &&
+      (await this.#usesSince(before.uses)).includes(USES['"before_fencing":true'])
+    )
       throw new Error('the guest has a shared disk, but was promoted before the fencing');
     const late_frames = this.#late_frames - before.late_frames;
     return {
       ...outcome,
+      status_checks: [...outcome.status_checks, last_check],
       remarks: late_frames > 0 ? [...remarks, `${late_frames} late duplicates`] : remarks,
     };
   }
@@ -102,6 +109,12 @@ export class WitnessSession {
   async #uses(): Promise<ReadonlyMap<string, number>> {
     const logs = await this.#guest.supervisorLogs();
     return new Map(Object.entries(USES).map(([field, use]) => [use, logs.split(field).length - 1]));
+  }
+
+  async #usesSince(before: ReadonlyMap<string, number>): Promise<string[]> {
+    return [...(await this.#uses())]
+      .filter(([use, count]) => count > (before.get(use) ?? 0))
+      .map(([use]) => use);
   }
 
   /** Describes what a harmless fault must not change. */

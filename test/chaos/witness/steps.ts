@@ -77,18 +77,5 @@ export async function ticketReplacedAfter(context: FaultContext, change: () => P
   await waitFor('the pair to give up its ticket', isReplaced, WAIT);
 }
 
-/** Waits until the fence device has powered off one of `nodes` after `since_ms`. */
-export async function poweredOff(
-  { guest: { lab } }: FaultContext,
-  since_ms: number,
-  nodes = lab.nodes,
-): Promise<void> {
-  const isOff = async () =>
-    (await lab.events()).some(
-      ({ time_ms, event, node }) => time_ms >= since_ms && event === 'off' && nodes.includes(node),
-    );
-  await waitFor(`${nodes.join(' or ')} to be fenced`, isOff, { ...WAIT, interval_ms: 100 });
-}
-
 /** Waits until the guest answers a request that the client sends from now on. */
 export const answers = ({ traffic }: FaultContext) => traffic.answered(3);
