@@ -31,10 +31,13 @@ export const EARLY_PROPERTIES = {
 } as const;
 
 /**
- * Corosync delivers no CIB update until a quorum device has voted, which takes about 200 ms. If the DC queries the CIB
- * while its own updates are pending, it sleeps for a second.
+ * The `transition-delay` that outlasts the CIB updates after the loss of a node. If the DC queries the CIB while its own
+ * updates are pending, it sleeps for a second. Corosync delivers none until a quorum device has voted, which takes about
+ * 200 ms. Each further VM makes the updates larger and the survivor busier.
  */
-export const DEVICE_TRANSITION_DELAY = '300ms';
+export function advisedTransitionDelay(hasDevice: boolean, vms: number): number {
+  return (hasDevice ? 300 : 100) + Math.min(50 * Math.max(vms - 1, 0), 500);
+}
 
 /**
  * @param cib the CIB or its configuration section

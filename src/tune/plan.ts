@@ -1,7 +1,7 @@
 // Decides what `kemari tune` changes, and predicts the gaps before and after. Pure.
 import { advisedActionLimit } from '../doctor/examine-throttle.js';
 import { timeOf, type VmSettings } from '../doctor/settings.js';
-import { DEVICE_TRANSITION_DELAY, EARLY_PROPERTIES, type FencingWait } from '../pacemaker/early-promotion.js';
+import { advisedTransitionDelay, EARLY_PROPERTIES, type FencingWait } from '../pacemaker/early-promotion.js';
 import { operationHazards } from '../pacemaker/hazards.js';
 import type { Advice, Change, Proposal } from './change.js';
 import { propertyChange, requiresChange, witnessChange, type Property } from './cib-changes.js';
@@ -109,17 +109,18 @@ function planVm(evidence: TuneEvidence, vm: VmEvidence, settings: VmSettings): V
   };
 }
 
-function transitionDelay(cmap: GapEvidence['cmap']): string {
-  return cmap.has('quorum.device.model') ? DEVICE_TRANSITION_DELAY : EARLY_PROPERTIES['transition-delay'];
+/** Tune never shortens the delay. */
+function tunedDelay({ cmap, properties, vms }: GapEvidence): number {
+  const advised_ms = advisedTransitionDelay(cmap.has('quorum.device.model'), vms.length);
+  return Math.max(advised_ms, timeOf(properties.get('transition-delay')));
 }
 
-function planProperties(
-  { cmap, properties, settings, cores }: TuneEvidence,
-  early: readonly VmPlan[],
-): Map<Property, string> {
+function planProperties(evidence: TuneEvidence, early: readonly VmPlan[]): Map<Property, string> {
+  const { properties, settings, cores } = evidence;
   const values = new Map<Property, string>();
   const causes = new Set(early.flatMap(({ vm }) => vm.waits.map(({ cause }) => cause)));
-  if (causes.has('transition-delay')) values.set('transition-delay', transitionDelay(cmap));
+  if (early.length > 0 && tunedDelay(evidence) > timeOf(properties.get('transition-delay')))
+    values.set('transition-delay', `${tunedDelay(evidence)}ms`);
   if (causes.has('load-threshold')) values.set('load-threshold', EARLY_PROPERTIES['load-threshold']);
   // The fence action takes one place in the batch.
   const batch = Number(properties.get('batch-limit'));
@@ -150,7 +151,7 @@ export function planTuning(evidence: TuneEvidence, token_ms?: number): Plan {
   const advice = [...timing.advice, ...plans.flatMap((plan) => plan.advice)];
   const forecast = ({ vm, hosts, can_be_early }: VmPlan): VmForecast => {
     const now = inputsOf(evidence, vm);
-    const delay_ms = now.transition_delay_ms || timeOf(properties.get('transition-delay'));
+    const delay_ms = timeOf(properties.get('transition-delay')) || now.transition_delay_ms;
     const tuned = { ...now, timers: timing.timers, transition_delay_ms: delay_ms, waits: !can_be_early };
     const is_armed = now.is_armed || hosts !== undefined;
     return {
@@ -161,7 +162,7 @@ export function planTuning(evidence: TuneEvidence, token_ms?: number): Plan {
         with_witness: expectedGaps({
           ...tuned,
           is_armed: true,
-          transition_delay_ms: delay_ms || timeOf(transitionDelay(evidence.cmap)),
+          transition_delay_ms: tunedDelay(evidence),
         }),
       }),
     };
