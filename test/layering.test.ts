@@ -14,7 +14,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   host: ['common'],
   witness: ['pacemaker', 'common'],
   fencing: ['witness', 'state', 'engine', 'pacemaker', 'common'],
-  tune: ['doctor', 'pacemaker', 'common'],
+  tune: ['witness', 'doctor', 'pacemaker', 'common'],
   doctor: ['pacemaker', 'common'],
   state: ['engine', 'config', 'domain', 'common'],
   supervisor: ['witness', 'state', 'fencing', 'engine', 'pacemaker', 'config', 'host', 'common'],

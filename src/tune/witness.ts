@@ -1,4 +1,5 @@
 // Chooses the value of the parameter `witness` from the hosts that answered. Pure.
+import { SITE_HEURISTICS, tieBreakOf } from '../witness/ties.js';
 import type { Advice } from './change.js';
 import type { TuneEvidence, WitnessSearch } from './evidence.js';
 
@@ -19,6 +20,7 @@ export function chooseWitness(
       next_step:
         'add a quorum device, and run a witness on its host: pcs quorum device add model net host=THIRD-HOST algorithm=ffsplit',
     };
+  if (tieBreakOf(cmap, nodes.length) === 'impossible') return { refused: 'witness', ...SITE_HEURISTICS };
   const start = (hosts: readonly string[]) =>
     `on ${hosts.join(' and ')}, run: systemctl enable kemari-witness && systemctl restart kemari-witness; ${AGAIN}`;
   if (key_error !== undefined)

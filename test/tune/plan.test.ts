@@ -3,12 +3,13 @@ import { commandText, describePlan, examineGap } from '../../src/tune/describe.j
 import { planTuning } from '../../src/tune/plan.js';
 import { evidenceOf, type Cluster } from './cluster.js';
 
-const PROPERTIES = { 'transition-delay': '100ms', 'load-threshold': '0%' };
+const PROPERTIES = { 'transition-delay': '300ms', 'load-threshold': '0%' };
 const EARLY = ['transition-delay=300ms', 'load-threshold=0%'];
 const TUNED: Cluster = {
   ...{ properties: PROPERTIES, meta: { requires: 'quorum' }, vm: { has_witness: true } },
   cmap: { 'totem.token': '1000', 'quorum.device.timeout': '1750' },
 };
+const HEURISTIC = 'quorum.device.heuristics.exec_';
 const SHARED_DISK: Cluster = { vm: { disk_wait: 'a shared disk' } };
 const OPERATION =
   '<op id="start" name="start"><instance_attributes><nvpair name="a" value="b"/></instance_attributes></op>';
@@ -25,7 +26,15 @@ test.for<[string, Cluster, string[], string[]]>([
   [
     'ten VMs',
     { ...TUNED, vms: 10, properties: { ...PROPERTIES, 'batch-limit': '10' } },
-    ['batch-limit=0', 'node-action-limit=32'],
+    ['transition-delay=750ms', 'batch-limit=0', 'node-action-limit=32'],
+    [],
+  ],
+  ['a longer delay', { ...TUNED, vms: 2, properties: { ...PROPERTIES, 'transition-delay': '2s' } }, [], []],
+  ["a site's heuristics", { cmap: { [`${HEURISTIC}ping`]: '/bin/ping gateway' } }, [], ['heuristics']],
+  [
+    'the heuristic of a grant holder',
+    { cmap: { [`${HEURISTIC}kemari`]: '/bin/true' } },
+    ['witness="third"', ...EARLY, 'requires=quorum'],
     [],
   ],
   ['no third machine', { qdevice: false }, [], ['no third machine']],
@@ -65,7 +74,7 @@ test.for<[string, Cluster, number | undefined, number[]]>([
   ['a shared disk', SHARED_DISK, undefined, [18_600, 18_300, 12_800, 1000]],
   ['SBD', { uses_sbd: true }, undefined, [18_600, 18_300, 8900, 1000]],
   ['a witness alone', { vm: { has_witness: true } }, undefined, [18_600, 1000, 3100, 1000]],
-  ['a tuned cluster', TUNED, undefined, [2900, 1000, 2900, 1000]],
+  ['a tuned cluster', TUNED, undefined, [3100, 1000, 3100, 1000]],
 ])('the gaps of both nodes, now and tuned, for %s', ([, cluster, token_ms, expected]) => {
   const gaps = planTuning(evidenceOf(cluster), token_ms).vms.flatMap(({ now, tuned }) => [now, tuned]);
   expect(gaps.flatMap(({ primary, secondary }) => [primary.total_ms, secondary.total_ms])).toEqual(expected);
@@ -98,7 +107,7 @@ test('without a third machine, the text shows what a witness would gain', () => 
 
 test('doctor has one finding for all VMs, and none without a VM', () => {
   expect(examineGap(evidenceOf({ ...TUNED, vms: 2 })).map(({ says }) => says)).toEqual([
-    'clients wait about 3.3 s if a primary fails, and 1 s if a secondary fails; see: kemari tune',
+    'clients wait about 3.5 s if a primary fails, and 1 s if a secondary fails; see: kemari tune',
   ]);
   expect(examineGap(evidenceOf({ vms: 0 }))).toEqual([]);
 });

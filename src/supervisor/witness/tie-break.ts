@@ -4,15 +4,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { limits } from '../../common/limits.js';
 import { tool } from '../../pacemaker/tools.js';
+import { TIE_BREAK_KEY } from '../../witness/ties.js';
 
-const HEURISTICS = 'quorum.device.heuristics.';
-const [MODE, COMMAND] = [`${HEURISTICS}mode`, `${HEURISTICS}exec_kemari`];
-
-/** Whether Kemari must break a tie. A site's own heuristics stay untouched. Pure. */
-export function needsTieBreak(cmap: ReadonlyMap<string, string>, nodes: number): boolean {
-  const hasOwn = [...cmap.keys()].some((key) => key.startsWith(`${HEURISTICS}exec_`) && key !== COMMAND);
-  return nodes === 2 && cmap.has('quorum.device.net.host') && !hasOwn;
-}
+const MODE = 'quorum.device.heuristics.mode';
 
 /**
  * Makes the quorum device prefer this node until the membership has settled.
@@ -21,8 +15,8 @@ export function needsTieBreak(cmap: ReadonlyMap<string, string>, nodes: number):
 export async function winTies(): Promise<void> {
   const cmap = (...args: string[]) =>
     tool('corosync-cmapctl', args, limits.record_bytes, limits.cluster_tool_max_ms);
-  await Promise.all([cmap('-s', COMMAND, 'str', '/bin/true'), cmap('-s', MODE, 'str', 'sync')]);
+  await Promise.all([cmap('-s', TIE_BREAK_KEY, 'str', '/bin/true'), cmap('-s', MODE, 'str', 'sync')]);
   await sleep(limits.tie_break_ms, undefined, { ref: false });
   // The supervisor of another VM may have deleted the keys.
-  await cmap('-d', MODE, COMMAND).catch(() => undefined);
+  await cmap('-d', MODE, TIE_BREAK_KEY).catch(() => undefined);
 }

@@ -7,7 +7,7 @@ import { cibNodes, corosyncMap } from '../../pacemaker/tools.js';
 import type { WitnessClient } from '../../witness/client.js';
 import { findWitnessHosts, votersOf, type Voter, type WitnessHost } from '../../witness/hosts.js';
 import { readWitnessKey, witnessKeyPath, type WitnessKey } from '../../witness/key.js';
-import { needsTieBreak } from './tie-break.js';
+import { SITE_HEURISTICS, tieBreakOf } from '../../witness/ties.js';
 
 export interface UsableSettings {
   readonly key: WitnessKey;
@@ -30,7 +30,10 @@ export async function readWitnessSettings(
   if (typeof key === 'string') return { problem: key };
   const [cmap, nodes] = await Promise.all([corosyncMap().then(parseCmap), cibNodes()]);
   const voters = votersOf(cmap, nodeNamesById(nodes));
-  const needs_tie_break = needsTieBreak(cmap, voters.filter(({ is_node }) => is_node).length);
+  const tie_break = tieBreakOf(cmap, voters.filter(({ is_node }) => is_node).length);
+  if (tie_break === 'impossible')
+    return { problem: `${SITE_HEURISTICS.reason}: ${SITE_HEURISTICS.next_step}` };
+  const needs_tie_break = tie_break === 'needed';
   return { key, voters, needs_tie_break, ...(await findWitnessHosts(values.witness, voters)) };
 }
 

@@ -35,3 +35,17 @@ test('the node with the grant wins the vote against a secondary that returns wit
   const settings = () => lab.node('n2').run(['corosync-cmapctl', 'quorum.device.']);
   await expect.poll(settings, { timeout: 90_000, interval: 1000 }).not.toContain('heuristics');
 });
+
+test("a pair does not arm while the site's own heuristics would decide a tie", async () => {
+  const { lab } = guest;
+  const key = 'quorum.device.heuristics.exec_site';
+  const onAll = (...args: string[]) =>
+    Promise.all(lab.nodes.map((node) => lab.node(node).run(['corosync-cmapctl', ...args])));
+  await onAll('-s', key, 'str', '/bin/true');
+  const status = async () => (await lab.exec('n1', ['kemari', 'status'])).stdout;
+  await expect
+    .poll(status, { timeout: 90_000, interval: 1000 })
+    .toContain('pcs quorum device heuristics remove');
+  await onAll('-d', key);
+  await guest.armed();
+});

@@ -85,6 +85,8 @@ pub enum Consent {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Repair {
     Links,
+    /// Only the links to the third machine return.
+    ThirdMachineLinks,
     Witness,
     Fencing,
     /// A node that hangs continues, and one that is powered off boots.

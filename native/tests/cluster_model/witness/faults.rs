@@ -17,6 +17,8 @@ pub enum Fault {
     /// One node loses everything but the sync link.
     CutClusterNetwork,
     Isolate,
+    /// As `Isolate`, but the node may reach the third machine again before it reaches its peer.
+    IsolateUnevenly,
     /// The connection closes, and the link still works.
     Disconnect,
     /// The primary reconnects and rebuilds the replica in the same generation.
@@ -111,9 +113,9 @@ impl Pair {
             Fault::CutClusterLink => links.cluster = false,
             Fault::CutBothLinks => (links.sync, links.cluster) = (false, false),
             Fault::CutWitnessLink => links.witness[node] = false,
-            Fault::CutClusterNetwork | Fault::Isolate => {
+            Fault::CutClusterNetwork | Fault::Isolate | Fault::IsolateUnevenly => {
                 (links.cluster, links.witness[node], links.vote[node]) = (false, false, false);
-                links.sync &= fault != Fault::Isolate;
+                links.sync &= fault == Fault::CutClusterNetwork;
             }
             Fault::Disconnect => state.disconnect(),
             Fault::Resync => {
@@ -207,6 +209,9 @@ impl Pair {
     pub(super) fn repair(state: &mut State, repair: Repair) -> Option<()> {
         match repair {
             Repair::Links => state.links = Links::WORKING,
+            Repair::ThirdMachineLinks => {
+                (state.links.witness, state.links.vote) = ([true; 2], [true; 2])
+            }
             Repair::Witness => state.witness_answers = true,
             Repair::Fencing => state.fencing_works = true,
             Repair::Node(node) => {

@@ -10,6 +10,8 @@ pub enum Guard {
     WitnessWaitsForSilence,
     /// The witness's machine holds the third vote.
     WitnessHoldsVote,
+    /// The quorum device prefers a node that has the grant, if it reaches both.
+    GrantHolderWinsTie,
     /// A replica with a writable shared disk is not promoted early.
     SharedDiskWaitsForFencing,
     /// A cold start waits while a lost node is unfenced.

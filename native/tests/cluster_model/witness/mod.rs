@@ -8,7 +8,8 @@
 //! The model assumes the following:
 //! - A node never reads an older value of an attribute after a newer one.
 //! - A node that had contact with the witness before a revert detects the revert at its next contact.
-//! - The links that a fault has cut return at the same time.
+//! - The links that a fault has cut return at the same time, except after `Fault::IsolateUnevenly`.
+//! - The quorum device knows of a grant before it decides a tie.
 //! - No fault follows a downgrade to 0.3.0 until the other node has retired its ticket.
 
 mod action;
@@ -105,6 +106,9 @@ impl Fair for Pair {
     fn events(&self, state: &State, actions: &mut Vec<Action>) {
         if !self.awaits_repairs {
             actions.extend(Repair::ALL.map(Action::Repair));
+        }
+        if self.faults.contains(&Fault::IsolateUnevenly) {
+            actions.push(Action::Repair(Repair::ThirdMachineLinks));
         }
         self.faults(state, actions);
     }

@@ -2,7 +2,7 @@
 
 use super::super::state::{NODES, Node, other};
 use super::guard::Guard;
-use super::state::{Power, Role, State, Step, Sync};
+use super::state::{Power, Role, State, Step, Sync, Ticket};
 use super::{Disk, Pair, require};
 
 impl State {
@@ -58,6 +58,10 @@ impl Pair {
     pub(super) fn take_vote(&self, state: &mut State, node: Node) -> Option<()> {
         require(!state.are_members && !state.may_be_members() && state.vote.is_none())?;
         require(self.may_have_vote(state, node))?;
+        let peer = other(node);
+        let peer_wins =
+            state.tickets.contains(&Ticket::granted_to(peer)) && self.may_have_vote(state, peer);
+        require(!peer_wins || !self.has_guard(Guard::GrantHolderWinsTie))?;
         state.give_vote(node);
         Some(())
     }

@@ -45,6 +45,12 @@ fn witness_must_hold_the_third_vote() {
 }
 
 #[test]
+fn grant_holder_must_win_a_tie() {
+    let pair = in_order(&[Fault::IsolateUnevenly]);
+    assert_needed(&[Guard::GrantHolderWinsTie], pair, GUEST_SURVIVES);
+}
+
+#[test]
 fn promotion_with_a_shared_disk_must_wait_for_fencing() {
     let pair = in_order(&[Fault::Isolate]).with_shared_disk();
     assert_needed(&[Guard::SharedDiskWaitsForFencing], pair, ONE_WRITER);
