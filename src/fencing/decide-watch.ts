@@ -12,6 +12,8 @@ export interface WatchEvidence {
   readonly needs_cleanup: boolean;
   /** A peer reported that it runs the guest. Current only while the engine is empty. */
   readonly peer_runs_guest?: boolean;
+  /** The witness has just lost the primary, so Pacemaker is about to promote this replica. */
+  readonly awaits_promotion?: boolean;
 }
 
 /**
@@ -29,7 +31,9 @@ export function decideWatch(evidence: WatchEvidence): Watch {
       return needs_cleanup && !peer_runs_guest ? 'everything' : 'requests';
     case 'receiving':
       return needs_cleanup && !engine.connected ? 'everything' : 'requests';
+    // The promotion makes its own query. The polls of many VMs would take the CPU from their promotions.
     case 'in-sync':
+      return engine.connected || evidence.awaits_promotion ? 'nothing' : 'everything';
     case 'handed-over':
       return engine.connected ? 'nothing' : 'everything';
     case 'frozen':

@@ -38,3 +38,12 @@ test('the supervisor of a dead engine polls for outdate requests', () => {
   expect(decideWatch({ ...dead, needs_cleanup: false })).toBe('requests');
   expect(decideWatch({ ...dead, needs_cleanup: true })).toBe('everything');
 });
+
+test('a replica does not poll while it awaits its promotion, but a frozen primary does', () => {
+  const watch = (state: 'in-sync' | 'frozen') =>
+    decideWatch({
+      engine: { state, connected: false, silent: false },
+      ...{ has_outdate_notice: false, needs_cleanup: false, awaits_promotion: true },
+    });
+  expect([watch('in-sync'), watch('frozen')]).toEqual(['nothing', 'everything']);
+});

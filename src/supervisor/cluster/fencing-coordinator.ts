@@ -268,7 +268,8 @@ export class FencingCoordinator {
     const peer_runs_guest = [...this.#state.publisher.peerStates.values()].some(
       (one) => one?.role === 'primary',
     );
-    return decideWatch({ engine, has_outdate_notice, needs_cleanup: this.#needsCleanup, peer_runs_guest });
+    const [needs_cleanup, awaits_promotion] = [this.#needsCleanup, this.#witness.awaitsPromotion];
+    return decideWatch({ engine, has_outdate_notice, needs_cleanup, peer_runs_guest, awaits_promotion });
   }
 
   async #step(): Promise<Pace> {

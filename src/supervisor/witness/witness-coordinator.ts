@@ -48,6 +48,12 @@ export class WitnessCoordinator {
     };
   }
 
+  /** True for a limited time after the witness has stopped hearing the peer, unless it has granted the ticket. */
+  get awaitsPromotion(): boolean {
+    const { own, heartbeat } = this.tickets;
+    return own?.stage === 'armed' && this.#state.isCibHeld && !heartbeat?.view?.granted;
+  }
+
   /** Gives the ticket up without the peer's consent. @returns whether it bound this node @throws AgentError refused */
   async disarm(force: boolean): Promise<boolean> {
     const wasBound = isBound(this.tickets.own);
