@@ -205,6 +205,8 @@ pub const PROMOTION_TIMEOUT: Duration = Duration::from_secs(10);
 pub const QMP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest wait for swtpm's answer to one command. The generation of an RSA key can take seconds.
 pub const TPM_TIMEOUT: Duration = Duration::from_secs(30);
+/// Interval for checking that the swtpm of a waiting QEMU answers.
+pub const TPM_PROBE_INTERVAL: Duration = Duration::from_secs(5);
 /// Size of the TPM state file. Each half holds one state, and that of libtpms 0.9 has less than 200 KiB.
 pub const TPM_FILE_BYTES: usize = 512 << 10;
 /// Longest wait for a QEMU to start and to hand over its userfaultfd.

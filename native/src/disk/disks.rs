@@ -334,6 +334,16 @@ impl Storage for Disks {
         self.shared.set_probe_pending(true);
     }
 
+    fn has_lost_daemon(&self) -> bool {
+        self.shared.stores.iter().any(Store::has_lost_daemon)
+    }
+
+    fn reopen_lost_replicas(&self) {
+        if self.has_lost_daemon() {
+            self.open_replicas();
+        }
+    }
+
     fn are_busy(&self) -> bool {
         is_in_flight(&self.shared)
     }

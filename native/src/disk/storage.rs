@@ -100,6 +100,14 @@ pub trait Storage: DiskReplicas {
     /// succeeds.
     fn probe(&self) {}
 
+    /// Whether the storage daemon of an open backend has exited. Does not block.
+    fn has_lost_daemon(&self) -> bool {
+        false
+    }
+
+    /// Secondary: opens the disk replicas again in the background, if one has lost its storage daemon.
+    fn reopen_lost_replicas(&self) {}
+
     /// Whether backend I/O is in flight or the guest is waiting for a backend.
     fn are_busy(&self) -> bool {
         false

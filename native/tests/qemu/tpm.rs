@@ -303,6 +303,29 @@ fn swtpm_is_confined_and_its_crash_causes_a_failover() {
 }
 
 #[test]
+fn a_secondary_exits_if_its_swtpm_dies_or_hangs() {
+    in_guest_lab(|lab| {
+        let (file, volume) = (blank_file(lab, "shared.tpm"), store(lab));
+        let spec = |node| spec(lab, node, &volume, shared(&file, "tpm-crb"));
+        let first = cold_boot(&spec(1), 1);
+        let mut session = Session::open();
+        for (signal, generation) in [(Signal::KILL, 2), (Signal::STOP, 3)] {
+            let mut second = protect(&first, &spec(2));
+            for swtpm in swtpm_processes(&second) {
+                signal_process(swtpm, signal);
+            }
+            assert_eq!(second.wait_exit().code(), Some(4));
+            // The outdate notice is the only proof that the primary has.
+            let enter_solo = json!({"command": "enter-solo", "generation": generation});
+            eventually("the primary runs unprotected", || {
+                first.command(enter_solo.clone()).ok()
+            });
+            assert_eq!(session.run("echo alive"), "alive");
+        }
+    });
+}
+
+#[test]
 fn an_unprotected_guest_survives_a_save_with_a_hung_swtpm() {
     in_guest_lab(|lab| {
         let (file, volume) = (blank_file(lab, "shared.tpm"), store(lab));

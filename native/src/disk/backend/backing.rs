@@ -56,6 +56,11 @@ pub trait Backing: Debug + Send + Sync {
         Allocation::Data { end: range.end }
     }
 
+    /// Whether the process that serves this backend has exited. All further I/O then fails.
+    fn has_lost_daemon(&self) -> bool {
+        false
+    }
+
     /// Flushes all completed writes to stable storage.
     ///
     /// # Errors

@@ -144,6 +144,11 @@ impl Blocks {
         Ok(())
     }
 
+    /// See [`Backing::has_lost_daemon`].
+    pub fn has_lost_daemon(&self) -> bool {
+        self.backing.has_lost_daemon()
+    }
+
     /// See [`Backing::allocation`].
     pub fn allocation(&self, range: Range<u64>) -> Allocation {
         let (start, known) = (range.start, self.known_data().clone());

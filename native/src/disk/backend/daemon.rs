@@ -207,6 +207,10 @@ impl Backing for Daemon {
         }
     }
 
+    fn has_lost_daemon(&self) -> bool {
+        self.process.has_exited()
+    }
+
     fn flush(&self) -> io::Result<()> {
         self.with(Client::flush)
     }

@@ -82,6 +82,11 @@ impl Process {
         output
     }
 
+    pub(super) fn has_exited(&self) -> bool {
+        let mut ended = [PollFd::new(&self.pidfd, PollFlags::IN)];
+        matches!(poll(&mut ended, Some(&Timespec::default())), Ok(1))
+    }
+
     fn exits_within(&self, time: Duration) -> bool {
         let time = Timespec::try_from(time).expect("the timeout fits in a timespec");
         let mut ended = [PollFd::new(&self.pidfd, PollFlags::IN)];

@@ -408,6 +408,16 @@ impl Store {
         self.with(|blocks| blocks.read_uncounted(offset, into))
     }
 
+    /// Whether the backend is open, but its storage daemon has exited. Does not wait for an open or a close.
+    pub fn has_lost_daemon(&self) -> bool {
+        let opened = self.opened.try_read();
+        opened.is_ok_and(|opened| {
+            opened
+                .as_ref()
+                .is_some_and(|one| one.blocks.has_lost_daemon())
+        })
+    }
+
     /// Whether the backend is open.
     pub fn is_open(&self) -> bool {
         self.with(|_| Ok(())).is_ok()

@@ -246,6 +246,11 @@ impl Inner {
             let mut state = state.unwrap_or_else(PoisonError::into_inner);
             let next = state.queue.pop_front();
             is_open &= !matches!(next, Some(Item::BeginResync(_)));
+            // Each item ends with a flush, so a daemon that has died since the last one has lost no data.
+            if next.is_some() && is_open && stores.iter().any(Store::has_lost_daemon) {
+                tracing::warn!("a storage daemon has exited; opening the disk replicas again");
+                is_open = false;
+            }
             // Allow extra time, because opening an image starts a storage daemon.
             let extra = if is_open {
                 Duration::ZERO

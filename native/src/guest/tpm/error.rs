@@ -12,6 +12,9 @@ pub enum TpmError {
     /// swtpm has exited, hangs or violates the protocol.
     #[error("swtpm failed: {0}")]
     Swtpm(String),
+    /// The relay between QEMU and swtpm has ended.
+    #[error("the TPM has stopped: {0}")]
+    Stopped(String),
     /// swtpm cannot load a state.
     #[error("swtpm rejected the TPM state: update swtpm and libtpms, or restore a backup ({0})")]
     Rejected(String),

@@ -95,6 +95,11 @@ pub trait Devices {
     /// If the hypervisor no longer responds. The guest is then unusable.
     fn abort_save(&mut self) -> Result<(), GuestError>;
 
+    /// Fails if a helper process that [`Self::load`] needs is lost. Does not block. The engine is woken by such a loss.
+    fn check_helpers(&self) -> Result<(), GuestError> {
+        Ok(())
+    }
+
     /// Loads a device state into an incoming VM whose RAM holds the matching replica. On resume, the guest's clocks advance
     /// by the time since the capture. Take over the disks first, because a load reads the UEFI variables and may write
     /// the TPM state.

@@ -50,6 +50,13 @@ impl<P: Ports> Primary<P> {
         }
     }
 
+    /// Probes the backends if a storage daemon has died. The guest then fails over before a read can fail.
+    pub(super) fn check_storage_daemons(&mut self) {
+        if self.peer.is_confirmed() && self.guest.disks().has_lost_daemon() {
+            self.probe_disks();
+        }
+    }
+
     /// Publishes how long disk I/O has been stalled. The supervisor decides whether a failover would help.
     pub(super) fn publish_disk_health(&mut self, engine: &Engine<P>) {
         let (disks, now) = (self.guest.disks(), engine.now());

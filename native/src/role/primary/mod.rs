@@ -178,6 +178,7 @@ impl<P: Ports> Primary<P> {
             self.note_silence(engine);
             self.report_disk_error(engine);
             self.publish_disk_health(engine);
+            self.check_storage_daemons();
         }
         Ok(None)
     }

@@ -60,6 +60,14 @@ impl<P: Ports> Secondary<P> {
         }
     }
 
+    /// Replaces a storage daemon that has died between two epochs. The next write would otherwise cost the replica.
+    /// A promotion starts its own daemons.
+    pub(super) fn restart_storage_daemons(&self) {
+        if self.replica.is_complete() && self.link.is_some() && self.disks_until.is_none() {
+            self.guest.disks().reopen_lost_replicas();
+        }
+    }
+
     /// Reports durable writes to the primary. A write error invalidates the replica but never stops the guest.
     pub(super) fn report_durable(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
         if self.replica.is_complete() && self.link.is_none() {

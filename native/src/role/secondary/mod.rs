@@ -179,7 +179,7 @@ impl<P: Ports> Secondary<P> {
     /// Runs one iteration of the event loop.
     ///
     /// # Errors
-    /// [`Fatal`] if QEMU is lost.
+    /// [`Fatal`] if QEMU or its swtpm is lost.
     pub fn step(
         mut self: Box<Self>,
         engine: &mut Engine<P>,
@@ -190,6 +190,7 @@ impl<P: Ports> Secondary<P> {
             self.serve_link(engine);
         }
         self.answer_health_checks()?;
+        self.restart_storage_daemons();
         self.report_durable(engine)?;
         self.advance_follower(engine);
         self.advance_tracking(engine);
@@ -207,6 +208,13 @@ impl<P: Ports> Secondary<P> {
         }
         if ready.guest_exited {
             return Err(self.guest.exit_error().into());
+        }
+        if let Err(lost) = self.guest.check_helpers() {
+            // This replica can never resume. The notice lets the primary continue unprotected without delay.
+            if self.replica.is_complete() {
+                self.send_outdate_notice(engine);
+            }
+            return Err(lost.into());
         }
         if ready.commands {
             while let Some(caller) = engine.listener.caller() {

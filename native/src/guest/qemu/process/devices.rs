@@ -104,6 +104,10 @@ impl Devices for Guest {
         self.run_state().map(|_| ())
     }
 
+    fn check_helpers(&self) -> Result<(), GuestError> {
+        Ok(self.tpm.as_ref().map_or(Ok(()), Tpm::check)?)
+    }
+
     fn load(&mut self, device_state: &[u8], captured: CapturedAt) -> Result<(), GuestError> {
         self.clock.load(captured);
         let incoming = self.incoming.take().ok_or(GuestError::Load {

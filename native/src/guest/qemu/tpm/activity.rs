@@ -4,7 +4,7 @@
 //! after the RAM capture, because QEMU saves PCI bridges first. The write of such a command joins the next epoch. This is safe,
 //! because the guest sees the response only in that epoch, and a load writes the state that the file lacks.
 
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Instant;
 
 use crate::limits::QMP_TIMEOUT;
@@ -26,6 +26,7 @@ pub(super) struct Activity {
     state: Mutex<State>,
     changed: Condvar,
     wake: Wake,
+    failure: OnceLock<String>,
 }
 
 impl Activity {
@@ -34,7 +35,18 @@ impl Activity {
             state: Mutex::default(),
             changed: Condvar::new(),
             wake,
+            failure: OnceLock::new(),
         }
+    }
+
+    /// Records why the relay has ended, and wakes the data thread.
+    pub(super) fn fail(&self, reason: String) {
+        self.failure.get_or_init(|| reason);
+        self.wake.signal();
+    }
+
+    pub(super) fn failure(&self) -> Option<&str> {
+        self.failure.get().map(String::as_str)
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {

@@ -28,7 +28,7 @@ use crate::guest::qemu::machine::device_memory::DeviceMemory;
 use crate::guest::qemu::machine::identity::hmp;
 use crate::guest::qemu::machine::ram_blocks::{self, TPM_BLOCKS};
 use crate::guest::qemu::monitor::Monitor;
-use crate::guest::tpm::{Swtpm, state_file};
+use crate::guest::tpm::{Swtpm, TpmError, state_file};
 
 /// The data thread's handle of a relay. The relay and its swtpm end with QEMU.
 #[derive(Debug)]
@@ -78,6 +78,12 @@ impl Tpm {
         let located = located.collect::<Result<_, _>>()?;
         self.memory.get_or_init(|| located);
         Ok(())
+    }
+
+    /// Fails if swtpm has exited or hangs.
+    pub(super) fn check(&self) -> Result<(), TpmError> {
+        let failure = self.activity.failure();
+        failure.map_or(Ok(()), |reason| Err(TpmError::Stopped(reason.to_owned())))
     }
 
     /// See [`Activity::is_executing`].

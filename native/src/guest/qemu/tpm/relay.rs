@@ -7,7 +7,7 @@ use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::sync::{Arc, OnceLock};
 
-use rustix::event::{PollFd, PollFlags, poll};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::activity::Activity;
 use crate::disk::Chip;
@@ -20,6 +20,7 @@ use crate::guest::tpm::protocol::{
 };
 use crate::guest::tpm::state_file::{BLOB_MAX_BYTES, next_write};
 use crate::guest::tpm::{Swtpm, TpmError};
+use crate::limits::TPM_PROBE_INTERVAL;
 use crate::report;
 use crate::sys::descriptor;
 
@@ -97,10 +98,8 @@ impl Relay {
         };
         if let End::Failed(error) = end {
             let error = report::chain(&error);
-            tracing::error!(
-                error,
-                "the TPM has stopped; the guest needs a failover or a cold boot"
-            );
+            tracing::error!(error, "the TPM has stopped");
+            self.activity.fail(error);
         }
     }
 
@@ -110,7 +109,14 @@ impl Relay {
             PollFd::new(self.data.as_ref().unwrap_or(control), PollFlags::IN),
             PollFd::new(&self.swtpm, PollFlags::IN),
         ];
-        match poll(&mut ready, None) {
+        // The swtpm of a waiting QEMU is powered off and gets no request, so only a probe shows that it hangs.
+        let interval = Timespec::try_from(TPM_PROBE_INTERVAL).ok();
+        let timeout = interval.filter(|_| self.permanent.is_none());
+        match poll(&mut ready, timeout.as_ref()) {
+            Ok(0) => {
+                self.swtpm.request(&encode(&[GET_CAPABILITY], &[]))?;
+                return Ok(());
+            }
             Ok(_) | Err(rustix::io::Errno::INTR) => {}
             Err(error) => return Err(failed("poll")(error.into())),
         }
