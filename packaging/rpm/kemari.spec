@@ -16,6 +16,7 @@ License:        Apache-2.0
 Group:          System Environment/Daemons
 Packager:       %{maintainer}
 Requires:       corosync
+Requires:       findutils
 Requires:       iproute
 Requires:       pacemaker >= 2.1.3
 Requires:       pacemaker-cli

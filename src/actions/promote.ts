@@ -28,7 +28,7 @@ export async function promote(env: Environment): Promise<number> {
     throw await noRunDirError(paths, ': start it before promoting it');
   }
   const initial = initialParameters(paths.run_dir) ?? env;
-  if (COLD_BOOT_VARIABLES.some((name) => initial[name] !== env[name]))
+  if (existsSync(paths.empty_marker) || COLD_BOOT_VARIABLES.some((name) => initial[name] !== env[name]))
     await (await import('./restart-instance.js')).restartBeforeBoot(paths, env);
   const ask = async () => {
     const left = deadline - monotonic();

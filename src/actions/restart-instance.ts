@@ -1,5 +1,5 @@
-// Restarts an instance that has neither a guest nor a replica, so that it uses new cold-boot parameters. Pacemaker regards
-// the instance as running throughout, because it would record any restart that the agent asks for as a failure.
+// Restarts an instance that has neither a guest nor a replica, so that it uses new cold-boot parameters or an edited domain
+// XML. Pacemaker regards the instance as running throughout, because it would record a restart that the agent asks for as a failure.
 import { rm } from 'node:fs/promises';
 import { messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
@@ -12,6 +12,7 @@ import { initialParameters } from '../pacemaker/parameter-record.js';
 import { coldBootNames, differingNames, textsOf } from '../pacemaker/parameter-texts.js';
 import { readParameters } from '../pacemaker/parameters.js';
 import { withoutReplacedMedia } from '../state/changed-media.js';
+import { hasEditedDomain } from '../state/pending-changes.js';
 import { spawnBackground } from './background-process.js';
 import { contextOf } from './context.js';
 import { isEmpty } from './is-empty.js';
@@ -19,12 +20,13 @@ import { finishStart, start } from './start.js';
 import { stopInstance } from './stop.js';
 import { withoutRejected } from './without-rejected.js';
 
-/** Applies pending values before a promote boots the guest. If they are unusable, the guest boots with the old ones. */
+/** Applies pending changes before a promote boots the guest. If they are unusable, the guest boots with the old settings. */
 export async function restartBeforeBoot(paths: ResourcePaths, given: Environment): Promise<void> {
   if (!(await isEmpty(paths))) return;
   const env = withoutRejected(paths.run_dir, given);
   const initial = textsOf(initialParameters(paths.run_dir) ?? env);
-  if (differingNames(paths.resource, coldBootNames, initial, textsOf(env)).length === 0) return;
+  const changed = differingNames(paths.resource, coldBootNames, initial, textsOf(env));
+  if (changed.length === 0 && !(await hasEditedDomain(paths))) return;
   try {
     const values = readParameters(env);
     const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });

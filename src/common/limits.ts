@@ -164,8 +164,12 @@ export const limits = {
   tie_break_ms: 60_000,
   /** Interval of the guest's announcements until the old primary is fenced. */
   announce_ms: 2_000,
-  /** Interval for checking that the replica's QEMU responds. */
+  /** Interval for checking that the replica's QEMU responds, and that the host has what a promotion needs. */
   replica_check_ms: 15_000,
+  /** Interval for trying a passphrase again that has failed, if no file has changed. */
+  unlock_retry_ms: 60_000,
+  /** One read of the domain XML, which may be on a network file system that hangs. */
+  domain_read_ms: 2_000,
   /** One smartctl call. A failing disk may never answer. */
   smart_ms: 5_000,
   /** How long all VMs of a host share one SMART result, and the number of disks that are checked at once. */

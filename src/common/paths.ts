@@ -16,6 +16,8 @@ export interface ResourcePaths {
   /** The PIDs and start times of the supervisor, the engine and QEMU. */
   readonly processes: string;
   readonly spec: string;
+  /** Exists while the engine has neither a guest nor a replica. */
+  readonly empty_marker: string;
   /** The PID file of a deferred start. It exists before the run directory does. */
   readonly deferred_start: string;
   /** Why the last start failed. It exists until the next stop or start. */
@@ -59,6 +61,7 @@ export function pathsOf(resource: string, env: Environment): ResourcePaths {
     launch: `${runDir}/launch.json`,
     processes: `${runDir}/processes.json`,
     spec: `${runDir}/engine.json`,
+    empty_marker: `${runDir}/empty`,
     deferred_start: `${runRoot(env)}/.${resource}.starting`,
     start_failure: `${runRoot(env)}/.${resource}.start-failure`,
     state_dir: stateDir,

@@ -2,7 +2,6 @@
 import { shellWord } from '../common/shell-word.js';
 import {
   formatServer,
-  imagesOf,
   nameOfSource,
   type BaseImage,
   type DiskSource,
@@ -77,14 +76,6 @@ export function locationOf(disk: DiskStorage): DiskLocation {
 /** The bytes of the disk's own image, with its headers and without decryption. */
 export function containerOf({ source }: DiskStorage): DiskLocation {
   return locationOf({ source, format: 'raw' });
-}
-
-/** The RBD images and iSCSI units of the disks and their bases. */
-export function loginsOf(disks: readonly DiskStorage[]): DiskLocation[] {
-  return disks
-    .flatMap(imagesOf)
-    .filter(({ source }) => source.kind === 'rbd' || source.kind === 'iscsi')
-    .map(containerOf);
 }
 
 /** The arguments of qemu-img that create a blank image. The path and the size follow them. */

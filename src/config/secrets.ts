@@ -1,5 +1,5 @@
 // Checks the files that hold the secrets of a VM. No message contains their contents.
-import { readFile, stat } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
 import { secretFilesOf, type DiskStorage } from '../domain/disk-source.js';
 
@@ -29,11 +29,4 @@ export async function checkSecrets(disks: readonly DiskStorage[]): Promise<void>
     const problem = await problemOf(path);
     if (problem !== undefined) throw new AgentError('missing-requirement', `the secret ${path} ${problem}`);
   }
-}
-
-/** The first secret file of the disks that the engine could not read now. */
-export async function lostSecret(disks: readonly DiskStorage[]): Promise<string | undefined> {
-  for (const path of disks.flatMap(secretFilesOf))
-    if ((await readFile(path).catch(() => '')).length === 0) return path;
-  return undefined;
 }

@@ -58,9 +58,31 @@ export async function whyUnopenable(disk: DiskLocation): Promise<string | undefi
   const options = { reject: false, timeout: openTimeoutOf(disk) } as const;
   const { failed, timedOut, stderr } = await execa('qemu-img', mapArguments(disk, 4096), options);
   if (!failed) return undefined;
-  if (timedOut) return 'the storage does not answer';
+  return timedOut ? 'the storage does not answer' : reasonIn(stderr);
+}
+
+const formatDetails = v.array(v.object({ 'format-specific': v.optional(v.unknown()) }));
+
+/**
+ * Reads the header of an image without a key. `details` includes the LUKS key slots. Has no timeout.
+ * @param withBases also reads the base images that the headers name
+ */
+export async function readHeaders(
+  image: DiskLocation,
+  withBases: boolean,
+): Promise<{ readonly details: unknown } | { readonly why: string }> {
+  const args = infoArguments(image, '--force-share', ...(withBases ? ['--backing-chain'] : []));
+  const { failed, stdout, stderr } = await execa('qemu-img', args, { reject: false, stdin: 'ignore' });
+  return failed
+    ? { why: reasonIn(stderr) }
+    : { details: v.parse(formatDetails, [JSON.parse(stdout)].flat()) };
+}
+
+function reasonIn(stderr: string): string {
   const last = stderr.split('\n').at(-1) ?? '';
-  return last.replace(/^qemu-img: (Could not open '.*}': )?/, '') || 'qemu-img failed';
+  return (
+    last.replace(/^qemu-img: (Could not open '.*(}': |': (?=Could not open)))?/, '') || 'qemu-img failed'
+  );
 }
 
 /** Copies a small image into another format. */

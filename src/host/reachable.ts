@@ -1,30 +1,33 @@
+// Tests access to files and storage. Child processes do that, because a process that is blocked on a hung disk cannot exit.
 import { execa } from 'execa';
-import { infoArguments, type DiskLocation } from './images.js';
 
-/**
- * The commands that test access to a path or a storage server. They cache no data, because another host writes to the
- * disk. Only a block device is read, because its device node remains after the storage is lost.
- */
-function probeCommands(disk: string, location?: DiskLocation): readonly (readonly [string, ...string[]])[] {
-  if (location?.is_remote) return [['qemu-img', ...infoArguments(location)]];
-  if (disk.startsWith('nbd://')) return [['qemu-img', 'info', '-f', 'raw', disk]];
-  const isWritable = ['test', '-w', disk] as const;
-  // File attributes may be cached while the file server is down, but statfs(2) contacts the server.
-  if (!disk.startsWith('/dev/')) return [isWritable, ['stat', '--file-system', disk]];
-  return [
-    isWritable,
-    ['dd', `if=${disk}`, 'of=/dev/null', 'bs=4096', 'count=1', 'iflag=direct', 'status=none'],
-  ];
+export interface FileStamp {
+  readonly is_device: boolean;
+  readonly inode: string;
+  readonly bytes: number;
+  /** The time of the last change of the contents or the attributes. */
+  readonly changed: string;
+}
+
+/** Returns undefined unless this host has the given access to the file. One call of find(1) replaces test(1) and stat(1). */
+export async function stampOf(
+  path: string,
+  access: 'readable' | 'writable' | 'executable',
+): Promise<FileStamp | undefined> {
+  const args = ['-L', path, '-maxdepth', '0', `-${access}`, '-printf', '%y %i %s %C@'];
+  const { stdout } = await execa('find', args, { reject: false, stdin: 'ignore', stderr: 'ignore' });
+  const [type, inode, bytes, changed] = stdout.split(' ');
+  if (inode === undefined || changed === undefined) return undefined;
+  return { is_device: type === 'b', inode, bytes: Number(bytes), changed };
 }
 
 /**
- * Uses child processes, because a process that is blocked on a hung disk cannot exit.
- * @param location is required for a source that needs a login
+ * Whether the storage behind a file answers. File attributes may be cached while the file server is down, but statfs(2)
+ * contacts the server. A device node remains after its storage is lost, so it is read, without the page cache.
  */
-export async function isReachable(disk: string, location?: DiskLocation): Promise<boolean> {
-  for (const [program, ...args] of probeCommands(disk, location)) {
-    const { exitCode } = await execa(program, args, { reject: false, stdio: 'ignore' });
-    if (exitCode !== 0) return false;
-  }
-  return true;
+export async function isReachable(path: string, { is_device }: FileStamp): Promise<boolean> {
+  const [program, ...args] = is_device
+    ? (['dd', `if=${path}`, 'of=/dev/null', 'bs=4096', 'count=1', 'iflag=direct', 'status=none'] as const)
+    : (['stat', '--file-system', path] as const);
+  return (await execa(program, args, { reject: false, stdio: 'ignore' })).exitCode === 0;
 }

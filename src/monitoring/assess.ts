@@ -8,7 +8,7 @@ import {
   type Obstacle,
 } from '../pacemaker/obstacles.js';
 import type { WitnessStatus } from '../state/witness-attribute.js';
-import { guestStateOf } from '../supervisor/cluster/status-attribute.js';
+import { guestStateOf, IN_SYNC } from '../supervisor/cluster/status-attribute.js';
 import type { DatedCondition } from '../supervisor/health/condition.js';
 import { deriveProtection, primaryConditions, SLOW_LINK_REASON } from '../supervisor/health/protection.js';
 
@@ -182,7 +182,11 @@ function assessFailover(
       'no other node reports a complete replica',
       `kemari status ${resource} --wait`,
     );
-  if (replica.condition?.name === 'unready' || replica.status !== 'in sync') {
+  if (replica.condition?.name !== 'unready' && replica.status === IN_SYNC.unchecked) {
+    const why = `${replica.node} is still checking what a failover needs`;
+    return verdict('unprotected', why, `kemari status ${resource} --wait`);
+  }
+  if (replica.condition?.name === 'unready' || replica.status !== IN_SYNC.ready) {
     const why = `${replica.node} cannot take over: ${replica.condition?.reason ?? replica.status}`;
     return verdict('unprotected', why, `repair this on ${replica.node}`, replica.condition?.since_ms);
   }

@@ -127,6 +127,8 @@ function supervisorRows(status: InstanceStatus): Row[] {
   if (witness) rows.push(['witness', witness.armed ? 'armed' : `not armed: ${witness.reason ?? ''}`]);
   if (promotion_score !== undefined) rows.push(['score', promotion_score ?? 'none']);
   if (typeof host_trouble === 'string') rows.push(['host', `WARNING: ${host_trouble}`]);
+  if (typeof status.replica_warning === 'string')
+    rows.push(['failover', `WARNING: ${status.replica_warning}`]);
   if (typeof sick === 'string') rows.push(['guest', `UNHEALTHY: ${sick}`]);
   if (typeof monitor?.reason === 'string') rows.push(['note', monitor.reason]);
   if (failure) rows.push(['failure', failure.message]);

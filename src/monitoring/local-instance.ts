@@ -66,7 +66,7 @@ export async function readLocalInstance(resource: string, env: Environment): Pro
 
 /** Pure. */
 export function localInstanceOf(details: InstanceStatus): Omit<LocalInstance, 'read_at_ms'> {
-  const { node, phase = 'none', durable, frozen_since_ms } = details;
+  const { node, phase = 'none', durable, frozen_since_ms, readiness } = details;
   const { engine, condition } = v.parse(reply, details);
   if (node === undefined) return { details, engine, report: undefined };
   if (!engine) {
@@ -76,8 +76,13 @@ export function localInstanceOf(details: InstanceStatus): Omit<LocalInstance, 'r
   }
   const sync = durable?.sync === 'outdated' ? 'outdated' : 'none';
   const status =
-    statusAttributeValue({ phase: 'running', engine, sync, frozen_since: frozen_since_ms ?? undefined }) ??
-    phase;
+    statusAttributeValue({
+      phase: 'running',
+      engine,
+      sync,
+      readiness,
+      frozen_since: frozen_since_ms ?? undefined,
+    }) ?? phase;
   // The attributes of a failed primary remain until the cluster notices the failure. The replica notices it first.
   const isCutOff = !engine.peer.connected || engine.peer.silent;
   const derived = conditionOf({ engine, replica_problem: isCutOff ? 'the sync link is down' : undefined });

@@ -1,14 +1,12 @@
 // Finds the configuration changes that do not apply to the running guest. They apply at its next cold boot.
 import { createHash } from 'node:crypto';
+import { rmSync, writeFileSync } from 'node:fs';
 import { readFile, stat, writeFile } from 'node:fs/promises';
 import * as v from 'valibot';
 import { bounded } from '../common/bounded.js';
 import { limits } from '../common/limits.js';
 import type { ResourcePaths } from '../common/paths.js';
 import { readSettingsRecord } from './settings-record.js';
-
-/** The domain XML may be on a network file system that hangs. */
-const READ_TIMEOUT_MS = 2000;
 
 const domainRecord = v.object({ path: v.string(), sha256: v.nullable(v.string()) });
 
@@ -18,7 +16,7 @@ const engineFile = ({ run_dir }: ResourcePaths): string => `${run_dir}/pending.j
 
 /** Records which domain XML the instance started with. */
 export async function recordDomain(paths: ResourcePaths, path: string): Promise<void> {
-  const record: v.InferOutput<typeof domainRecord> = { path, sha256: await digestOf(path) };
+  const record: v.InferOutput<typeof domainRecord> = { path, sha256: await inTime(digestOf(path)) };
   await writeFile(domainFile(paths), `${JSON.stringify(record)}\n`, { mode: 0o600 });
 }
 
@@ -28,10 +26,38 @@ export async function recordDomain(paths: ResourcePaths, path: string): Promise<
  */
 export async function pendingChanges(paths: ResourcePaths): Promise<string[]> {
   const parts = (await readRecord(engineFile(paths), v.array(v.string()))) ?? [];
-  const domain = await readRecord(domainFile(paths), domainRecord);
-  const isEdited = domain !== undefined && (await digestOf(domain.path)) !== domain.sha256;
+  const isEdited = (await inTime(editedDomain(paths))) !== undefined;
   const parameters = (await readSettingsRecord(paths.run_dir))?.pending ?? [];
   return [...parts, ...(isEdited ? ['domain XML'] : []), ...parameters.map((name) => `parameter ${name}`)];
+}
+
+/**
+ * Returns the digest of the domain XML if it was edited after the instance started, and null if it has become unreadable.
+ * Never throws, but waits for as long as the file system hangs.
+ */
+export async function editedDomain(paths: ResourcePaths): Promise<string | null | undefined> {
+  const domain = await readRecord(domainFile(paths), domainRecord);
+  const digest = domain && (await digestOf(domain.path));
+  return digest === domain?.sha256 ? undefined : digest;
+}
+
+/** Whether the domain XML was edited after the instance started, and is readable. */
+export async function hasEditedDomain(paths: ResourcePaths): Promise<boolean> {
+  return typeof (await inTime(editedDomain(paths))) === 'string';
+}
+
+/**
+ * Tells the promote action whether it will boot the guest, and must therefore apply the pending changes first.
+ * @returns false if the marker could not be updated
+ */
+export function markEmpty({ empty_marker }: ResourcePaths, isEmpty: boolean): boolean {
+  try {
+    if (isEmpty) writeFileSync(empty_marker, '', { mode: 0o600 });
+    else rmSync(empty_marker, { force: true });
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 async function readRecord<Output>(
@@ -52,5 +78,9 @@ async function digestOf(path: string): Promise<string | null> {
       .update(await readFile(path))
       .digest('hex');
   };
-  return await bounded(`reading ${path}`, read(), READ_TIMEOUT_MS).catch(() => null);
+  return await read().catch(() => null);
+}
+
+function inTime<Digest>(reading: Promise<Digest>): Promise<Digest | null> {
+  return bounded('reading the domain XML', reading, limits.domain_read_ms).catch(() => null);
 }

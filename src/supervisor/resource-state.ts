@@ -3,6 +3,7 @@ import { monotonic } from '../common/clock.js';
 import { limits } from '../common/limits.js';
 import type { EngineStatus } from '../engine/messages.js';
 import { readSpec } from '../state/launch.js';
+import { markEmpty } from '../state/pending-changes.js';
 import { BootWatch } from './boot/boot-watch.js';
 import { offeredScore } from './cluster/score-attribute.js';
 import type { Phase } from './health/decide-monitor.js';
@@ -47,6 +48,7 @@ export class ResourceState {
   #isStopRequested = false;
   #hasPromotionFailed = false;
   #cibHeldUntil = 0;
+  #isMarkedEmpty: boolean | undefined;
 
   /** @param onRefresh notified of the engine status after each refresh has updated the attributes */
   constructor(parts: SupervisorParts, onRefresh: (engine: EngineStatus) => void) {
@@ -54,14 +56,14 @@ export class ResourceState {
     this.#parts = parts;
     this.health = new GuestHealth(parts.log);
     this.bootWatch = new BootWatch(parts);
-    this.publisher = new Publisher(parts, this.bootWatch);
-    this.replica = new ReplicaWatch(
-      parts.launch.shared_disks,
-      (trouble) => {
-        this.publisher.noteDisks(trouble);
+    this.replica = new ReplicaWatch({
+      readMachine: async () => (await readSpec(parts.paths)).machine,
+      onChange: () => {
+        this.refreshSoon();
       },
-      async () => (await readSpec(parts.paths)).machine.disks,
-    );
+      log: parts.log,
+    });
+    this.publisher = new Publisher(parts, this.bootWatch, this.replica);
     this.earlyResume = new EarlyResume(parts.stateStore, parts.log);
     this.local = new LocalEngine(parts, this.earlyResume, this.health);
     this.#cleanup = new FailureCleanup(parts.launch, parts.paths, parts.log);
@@ -233,6 +235,7 @@ export class ResourceState {
     if (this.#phase !== 'running' || !session) return;
     const engine = await this.local.observe(session);
     this.replica.check(session, engine);
+    this.#markEmpty(engine.state === 'empty');
     // A node that receives a new replica has written to the CIB anyway.
     if (!['in-sync', 'protected', 'frozen', 'solo'].includes(engine.state)) this.#cibHeldUntil = 0;
     try {
@@ -260,6 +263,12 @@ export class ResourceState {
           `the guest's disks are ${engine.disks_unreadable ? 'unreadable' : 'unresponsive'} on this node: failing over to ${failoverNode}`,
         ),
       );
+  }
+
+  /** The marker precedes the score that leads to a cold boot. The next refresh repeats a failed update. */
+  #markEmpty(isEmpty: boolean): void {
+    if (isEmpty !== this.#isMarkedEmpty && markEmpty(this.#parts.paths, isEmpty))
+      this.#isMarkedEmpty = isEmpty;
   }
 
   /** Persists the engine state. Admits a replica only after state.json forbids a cold start without the peer. */

@@ -4,8 +4,8 @@ import type { AgentError } from '../common/error.js';
 import type { StatusReply } from './client/status-reply.js';
 import type { MonitorVerdict, Phase } from './health/decide-monitor.js';
 import type { DatedCondition } from './health/condition.js';
-import type { GuestHealth } from './health/guest-health.js';
-import type { Publisher, PublisherParts } from './cluster/publisher.js';
+import type { PublisherParts } from './cluster/publisher.js';
+import type { ResourceState } from './resource-state.js';
 
 export interface StatusInputs {
   readonly phase: Phase;
@@ -20,8 +20,7 @@ export interface StatusInputs {
 /** Builds the status reply for `kemari status` and monitor. `read-status.ts` parses it. */
 export function describe(
   { launch, stateStore, score }: PublisherParts,
-  publisher: Publisher,
-  health: GuestHealth,
+  { publisher, health, replica }: Pick<ResourceState, 'publisher' | 'health' | 'replica'>,
   { phase, engine, verdict, failure = stateStore.failure, condition, restart_due, witness }: StatusInputs,
 ): StatusReply {
   // A health check needs the output delay as of this reply.
@@ -42,6 +41,8 @@ export function describe(
     ...health.view(engine),
     promotion_score: offeredScore(score.wanted),
     host_trouble: publisher.hostWarning,
+    ...(engine?.state === 'in-sync' && { readiness: replica.readiness }),
+    ...(replica.warning !== undefined && { replica_warning: replica.warning }),
     frozen_since_ms: publisher.frozenSince,
     durable: stateStore.durable ?? null,
     peer_disks: publisher.peerStatesForStatus,

@@ -56,6 +56,7 @@ export class Supervisor {
     this.#state = new ResourceState(parts, (engine) => {
       if (this.#coordinator.isNeeded(engine)) void this.#coordinator.watch();
       this.#reporter.see(engine);
+      if (engine.state === 'empty') void this.#settings.checkDomain();
       this.#witness.armer.poke();
     });
     this.#witness = new WitnessCoordinator(parts, this.#state, () => this.#coordinator.continueEarly());
@@ -115,7 +116,7 @@ export class Supervisor {
         statusError = messageOf(error);
       }
     }
-    return describe(this.#parts, this.#state.publisher, this.#state.health, {
+    return describe(this.#parts, this.#state, {
       phase: this.#state.reportedPhase,
       engine,
       verdict: this.#verdict(engine, statusError),
@@ -162,9 +163,9 @@ export class Supervisor {
   }
 
   async promote(timeoutMs: number): Promise<Promoted> {
-    // Before a boot, let the engine learn which peers have other cold-boot parameters.
+    // Before a boot, let the engine learn which peers have other cold-boot parameters or an outdated domain XML.
     if (this.#state.local.seen?.state === 'empty')
-      await bounded('applying the settings', this.#settings.drain(), limits.cluster_tool_ms).catch(
+      await bounded('applying the settings', this.#settings.reconcile(), limits.cluster_tool_ms).catch(
         () => undefined,
       );
     return await this.#promoter.promote(timeoutMs);

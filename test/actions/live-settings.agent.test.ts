@@ -13,13 +13,18 @@ const recurring = { OCF_RESKEY_CRM_meta_interval: '10000' };
 const LOCAL = { OCF_RESKEY_sync_address: 'n1:127.0.0.1;n2:10.77.2.2', OCF_RESKEY_sync_port: '27913' };
 
 /** Makes n2 run the guest with the host's parameters and the given ones. */
-async function runGuestOnPeer(host: Host, values: Record<string, string> = {}): Promise<void> {
+async function runGuestOnPeer(
+  host: Host,
+  values: Record<string, string> = {},
+  domain?: string,
+): Promise<void> {
   await host.setAttribute('kemari-vm1-disk', 'n2', '2:n2:protected:primary');
   const { OCF_RESKEY_config: config, OCF_RESKEY_key: key } = host.env;
   const settings = {
     listen: { address: '10.77.2.2', port: 27_913 },
     values: { config, key, sync_address: LOCAL.OCF_RESKEY_sync_address, sync_port: '27913', ...values },
     shared: ['config', 'disk_mode', 'tracker', 'allow_qemu_commandline'],
+    domain,
   };
   await host.setAttribute('kemari-settings-vm1', 'n2', JSON.stringify(settings));
 }
@@ -126,5 +131,50 @@ test('a secondary restarts itself after the guest has booted with new values', a
     expect(await host.run('monitor', changed)).toMatchObject({ code: 0 });
     const spec = await readSpec(host.paths).catch(() => undefined);
     return spec?.machine.tracker === 'compare' && !existsSync(host.paths.deferred_start);
+  });
+});
+
+test.each([
+  ['applies an edited domain XML', '320', 320],
+  ['keeps the old domain XML if the edited one is invalid', 'lots', 256],
+])('a promote that boots the guest %s', async (_, memory, expected) => {
+  const host = await Host.create();
+  await host.run('start');
+  await host.writeDomain({ memory });
+  expect(await host.run('promote')).toMatchObject({ code: 0 });
+  expect((await readSpec(host.paths)).machine.memory_mib).toBe(expected);
+});
+
+test('a promote that resumes a replica ignores an edited domain XML', async () => {
+  const host = await Host.create({ status: inSync });
+  await host.setCib('fenced');
+  await host.run('start');
+  await host.writeDomain({ memory: '320' });
+  expect(await host.run('promote')).toMatchObject({ code: 0 });
+  expect((await readSpec(host.paths)).machine.memory_mib).toBe(256);
+});
+
+test('an empty secondary applies an edited domain XML once the guest runs with an edited one', async () => {
+  const host = await Host.create();
+  await host.run('start', LOCAL);
+  await runGuestOnPeer(host, {}, 'edited');
+  const published = (state: string) =>
+    eventually(
+      state,
+      async () => (await host.attribute('kemari-settings-vm1'))?.includes(`"${state}"`) === true,
+    );
+  await host.writeDomain({ memory: '320' });
+  await published('edited');
+  expect(await host.status()).toMatchObject({ restart_due: false });
+  await host.writeDomain({ memory: 'lots' });
+  await published('unusable');
+  await runGuestOnPeer(host, {}, 'current');
+  await host.run('reload-agent', LOCAL);
+  expect(await host.status()).toMatchObject({ restart_due: false });
+  await host.writeDomain({ memory: '320' });
+  await eventually('the restart', async () => {
+    expect(await host.run('monitor', { ...LOCAL, ...recurring })).toMatchObject({ code: 0 });
+    const spec = await readSpec(host.paths).catch(() => undefined);
+    return spec?.machine.memory_mib === 320 && !existsSync(host.paths.deferred_start);
   });
 });

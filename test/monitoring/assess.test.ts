@@ -185,6 +185,13 @@ test.each<[string, ClusterStatus | string, Attributes, VmState, RegExp]>([
     /n2 cannot take over/,
   ],
   [
+    'an unchecked replica',
+    cluster(),
+    [['protected'], ['in sync, checking']],
+    'unprotected',
+    /still checking/,
+  ],
+  [
     'a full state disk',
     cluster(),
     [['protected'], ['in sync', 'unready: ENOSPC']],

@@ -210,7 +210,7 @@ export const LONG_SUITES: readonly Suite[] = [
       ...agentTests('actions', 'failure-modes', 'live-settings', 'slow-cluster', 'deferred-start'),
       ...agentTests('actions', 'lifecycle', 'xen-orphans', 'stop', 'orphans', 'clock', 'nvram'),
       ...agentTests('state', 'durable-state'),
-      ...agentTests('supervisor/health', 'degraded'),
+      ...agentTests('supervisor/health', 'degraded', 'replica-watch'),
       ...agentTests('supervisor/operations', 'switchover'),
       ...agentTests('supervisor/process', 'engine-failure'),
       ...agentTests('actions/offline', 'publish-state'),
@@ -225,6 +225,7 @@ export const LONG_SUITES: readonly Suite[] = [
         'keygen',
       ),
       ...agentTests('pacemaker', 'ocf-tester'),
+      'test/config/check-need.test.ts',
     ],
   },
   {

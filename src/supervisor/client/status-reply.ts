@@ -3,6 +3,7 @@ import type { ReportedEngineStatus } from '../../engine/messages.js';
 import type { NodeState } from '../../state/attribute.js';
 import type { DurableState } from '../../state/durable-state.js';
 import type { WitnessStatus } from '../../state/witness-attribute.js';
+import type { Readiness } from '../cluster/status-attribute.js';
 import type { DatedCondition } from '../health/condition.js';
 import type { Phase } from '../health/decide-monitor.js';
 import type { Flow } from '../health/output-flow.js';
@@ -28,6 +29,10 @@ export interface StatusReply {
   readonly promotion_score: string | null;
   /** The host health warning. */
   readonly host_trouble: string | null;
+  /** Whether this host has what a promotion needs. Absent unless it has a complete replica. */
+  readonly readiness?: Readiness;
+  /** What the guest would lack after a successful promotion on this node. */
+  readonly replica_warning?: string;
   /** When the output was suspended, in Unix milliseconds. */
   readonly frozen_since_ms: number | null;
   /** The contents of state.json. */
@@ -35,7 +40,7 @@ export interface StatusReply {
   /** The node state attribute of each peer. */
   readonly peer_disks: Readonly<Record<string, NodeState | null>>;
   readonly engine: ReportedEngineStatus | null;
-  /** The instance must restart to apply a parameter change. */
+  /** The instance must restart to apply a parameter change or an edited domain XML. */
   readonly restart_due: boolean;
   /** Absent without the parameter witness. */
   readonly witness?: WitnessStatus;

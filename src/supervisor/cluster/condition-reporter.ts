@@ -70,10 +70,10 @@ export class ConditionReporter {
 
   /** Updates the condition from an engine status and logs a change. */
   see(engine: EngineStatus): void {
-    const { health, publisher, replica } = this.#state;
+    const { health, replica } = this.#state;
     const guest_problem = health.view(engine).sick ?? this.#agent?.problem;
     const replica_problem =
-      this.#parts.stateStore.failure?.message ?? publisher.diskError ?? replica.networkProblem;
+      this.#parts.stateStore.failure?.message ?? replica.problem ?? replica.networkProblem;
     this.#history.see(conditionOf({ engine, guest_problem, replica_problem }), wallClock());
     const { current } = this.#history;
     const text = current && formatCondition({ ...current, since_ms: null });

@@ -8,6 +8,7 @@ import { limits } from '../../common/limits.js';
 import type { BootWatch } from '../boot/boot-watch.js';
 import type { AttributeReconciler } from './attribute-reconciler.js';
 import type { Phase } from '../health/decide-monitor.js';
+import type { ReplicaWatch } from '../health/replica-watch.js';
 import { currentStores } from '../../fencing/promotion/device-stores.js';
 import { decideScore } from '../../fencing/promotion/score.js';
 import { scoreAttributeValue, type TopScoreNeed } from './score-attribute.js';
@@ -40,13 +41,14 @@ export interface PublisherParts {
 export class Publisher {
   readonly #parts: PublisherParts;
   readonly #bootWatch: BootWatch;
+  readonly #replica: ReplicaWatch;
   readonly #frozen = new FrozenSince();
   #peerStates: NodeStates;
   #hostWarning: string | null = null;
-  #diskError: string | null = null;
   #topScoreNeed: TopScoreNeed = 'none';
 
-  constructor(parts: PublisherParts, bootWatch: BootWatch) {
+  constructor(parts: PublisherParts, bootWatch: BootWatch, replica: ReplicaWatch) {
+    this.#replica = replica;
     this.#bootWatch = bootWatch;
     this.#parts = parts;
     this.#peerStates = new Map(parts.launch.peers.map((node) => [node, undefined]));
@@ -72,24 +74,7 @@ export class Publisher {
    * otherwise pass the guest back and forth.
    */
   get hostWarning(): string | null {
-    return this.#hostWarning ?? this.#diskError;
-  }
-
-  /** Why this secondary cannot reach the guest's disks, or null. */
-  get diskError(): string | null {
-    return this.#diskError;
-  }
-
-  /** Records why this secondary cannot reach the guest's disks. Null clears the error. */
-  noteDisks(trouble: string | null): void {
-    if (trouble === this.#diskError) return;
-    this.#diskError = trouble;
-    if (trouble === null) this.#parts.log.info('the disks of the guest can be reached again');
-    else
-      this.#parts.log.error(
-        { trouble },
-        "failover to this node would fail: the guest's disks are unreachable",
-      );
+    return this.#hostWarning ?? this.#replica.problem ?? null;
   }
 
   /** Records whether a constraint could outweigh the usual score of the guest's only copy. */
@@ -150,9 +135,9 @@ export class Publisher {
     disk.want(formatNodeState(durable, role, blank_disks, stores));
     if (isCibHeld) return;
     generation.want(alive && role !== 'secondary' ? String(alive.generation) : null);
-    const lacks_disks = this.#diskError !== null;
+    const { readiness } = this.#replica;
     const { since: frozen_since } = this.#frozen;
-    shown.want(statusAttributeValue({ phase, engine: alive, sync: durable.sync, lacks_disks, frozen_since }));
+    shown.want(statusAttributeValue({ phase, engine: alive, sync: durable.sync, readiness, frozen_since }));
   }
 
   /** Restores missing attributes, for example after a Pacemaker restart. Waits at most one tick. */

@@ -8,13 +8,22 @@ import {
 import type { Phase } from '../health/decide-monitor.js';
 import type { ReplicationState } from '../../state/durable-state.js';
 
+/** Whether this host has what the promotion of its replica needs. */
+export type Readiness = 'unchecked' | 'ready' | 'unready';
+
+/** Only the plain value counts as protection, in every release. */
+export const IN_SYNC: Readonly<Record<Readiness, string>> = {
+  unchecked: 'in sync, checking',
+  ready: 'in sync',
+  unready: 'in sync, disks out of reach',
+};
+
 export interface StatusEvidence {
   readonly phase: Phase;
   /** Undefined if the engine is absent or unresponsive. */
   readonly engine: Pick<EngineStatus, 'state' | 'sync_progress' | 'guest_lag_ms' | 'paused_for'> | undefined;
   readonly sync: ReplicationState;
-  /** The guest's disks are unreachable from this node. */
-  readonly lacks_disks?: boolean;
+  readonly readiness?: Readiness | undefined;
   /** When the output was suspended, in Unix milliseconds, if known. */
   readonly frozen_since?: number | undefined;
 }
@@ -42,7 +51,7 @@ const LAG_MIN_MS = 1000;
 
 /** Returns the status attribute for `crm_mon -A`, or null to delete it. Pure. */
 export function statusAttributeValue(evidence: StatusEvidence): string | null {
-  const { phase, engine, sync, lacks_disks = false, frozen_since } = evidence;
+  const { phase, engine, sync, readiness = 'ready', frozen_since } = evidence;
   if (phase === 'lost' || phase === 'failed') return 'lost';
   if (!engine) return null;
   const percent = Math.floor((engine.sync_progress?.percent ?? 0) / PERCENT_STEP) * PERCENT_STEP;
@@ -60,7 +69,7 @@ export function statusAttributeValue(evidence: StatusEvidence): string | null {
     case 'receiving':
       return `receiving ${percent}%`;
     case 'in-sync':
-      return lacks_disks ? 'in sync, disks out of reach' : 'in sync';
+      return IN_SYNC[readiness];
     case 'empty':
       return sync === 'outdated' ? 'outdated' : 'empty';
     case 'handed-over':

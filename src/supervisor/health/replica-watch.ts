@@ -1,40 +1,72 @@
+import type { Logger } from 'pino';
 import { monotonic } from '../../common/clock.js';
+import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
-import { loginsOf } from '../../config/disk-location.js';
-import { lostSecret } from '../../config/secrets.js';
-import type { DiskStorage } from '../../domain/disk-source.js';
+import { isEssential, NeedChecker, type UnmetNeed } from '../../config/check-need.js';
+import type { MachineSpec } from '../../config/machine-spec.js';
+import { promotionNeeds, type Need } from '../../config/promotion-needs.js';
 import type { EngineStatus } from '../../engine/messages.js';
-import { isReachable } from '../../host/reachable.js';
 import type { EngineSession } from '../process/engine-session.js';
+import type { Readiness } from '../cluster/status-attribute.js';
+
+export interface ReplicaWatchParts {
+  readonly readMachine: () => Promise<MachineSpec>;
+  /** Called when the readiness or the problem has changed. */
+  readonly onChange: () => void;
+  readonly log: Pick<Logger, 'info' | 'warn' | 'error'>;
+  readonly checker?: Pick<NeedChecker, 'check' | 'forgetFiles'>;
+}
+
+type Observed = Pick<EngineStatus, 'state' | 'drives'>;
+
+/** The checks of one replica. */
+interface Survey {
+  /** Undefined until the machine has been read. */
+  needs: readonly Need[] | undefined;
+  /** By the name of the need. A need without an entry has not been checked. */
+  readonly results: Map<string, UnmetNeed | undefined>;
+  error: string | undefined;
+  due: number;
+}
 
 /**
- * Periodically checks a secondary's QEMU, shared disks and secret files. All are idle, so a fault would otherwise go unnoticed
- * until the promotion.
+ * Checks on a secondary what its promotion will use (`config/promotion-needs.ts`). The checks begin with the initial sync.
  *
- * If QEMU is unresponsive, the engine exits and Pacemaker restarts it. An unreachable disk only lowers the score,
- * because it may recover and the replica is the only other copy.
+ * An unmet need never restarts the instance or prevents a promotion. It may be repaired in time, and the replica is the
+ * guest's only other copy. The engine watches its own processes, and exits if one of them takes the replica with it.
  */
 export class ReplicaWatch {
-  readonly #disks: readonly string[];
-  readonly #report: (trouble: string | null) => void;
-  readonly #readStorage: () => Promise<readonly DiskStorage[]>;
-  #checkedAt = monotonic();
-  #isChecking = false;
+  readonly #parts: ReplicaWatchParts;
+  readonly #checker: NonNullable<ReplicaWatchParts['checker']>;
+  /** The names of the needs whose check has not returned. A hung check is not started again. */
+  readonly #running = new Set<string>();
+  #survey: Survey | undefined;
+  #announced: readonly [Readiness, string | undefined, string | undefined] = [
+    'unchecked',
+    undefined,
+    undefined,
+  ];
   #networkProblem: string | undefined;
 
-  /**
-   * @param disks the names of the shared disks
-   * @param report receives the disk error, or null if there is none
-   * @param readStorage returns how to open each of the guest's disks
-   */
-  constructor(
-    disks: readonly string[],
-    report: (trouble: string | null) => void,
-    readStorage: () => Promise<readonly DiskStorage[]> = () => Promise.resolve([]),
-  ) {
-    this.#readStorage = readStorage;
-    this.#disks = disks;
-    this.#report = report;
+  constructor(parts: ReplicaWatchParts) {
+    this.#parts = parts;
+    this.#checker = parts.checker ?? new NeedChecker();
+  }
+
+  get readiness(): Readiness {
+    if (this.problem !== undefined) return 'unready';
+    const { needs, results } = this.#survey ?? {};
+    return needs?.filter(isEssential).every(({ name }) => results?.has(name)) ? 'ready' : 'unchecked';
+  }
+
+  /** Why a promotion would fail. */
+  get problem(): string | undefined {
+    return this.#survey?.error ?? this.#firstUnmet(true);
+  }
+
+  /** What the guest would lack after a successful promotion. */
+  get warning(): string | undefined {
+    return this.#firstUnmet(false);
   }
 
   /** Why a guest would be unreachable after a failover to this node. */
@@ -47,37 +79,76 @@ export class ReplicaWatch {
     this.#networkProblem = problem ?? undefined;
   }
 
-  /** Called about once a second. */
-  check(session: Pick<EngineSession, 'checkGuest'>, { state }: Pick<EngineStatus, 'state'>): void {
-    if (state !== 'in-sync') {
-      this.#report(null);
+  /** Called about once a second, and at each change of the engine's state. */
+  check(session: Pick<EngineSession, 'checkGuest'>, engine: Observed): void {
+    if (engine.state !== 'receiving' && engine.state !== 'in-sync') {
+      if (this.#survey) this.#checker.forgetFiles();
+      this.#survey = undefined;
+      this.#announced = ['unchecked', undefined, undefined];
       return;
     }
-    if (monotonic() - this.#checkedAt < limits.replica_check_ms) return;
-    this.#checkedAt = monotonic();
-    // The engine reports a failed check by exiting.
-    void session.checkGuest(limits.engine_command_ms).catch(() => undefined);
-    // Do not start another disk check while one is hung.
-    if (this.#isChecking) this.#report('the disks of the guest do not answer on this host');
-    else void this.#checkDisks();
+    const survey = (this.#survey ??= { needs: undefined, results: new Map(), error: undefined, due: 0 });
+    if (monotonic() < survey.due) return;
+    const isFirst = survey.due === 0;
+    survey.due = monotonic() + limits.replica_check_ms;
+    // The engine exits if QEMU does not answer. A new replica's QEMU has just answered.
+    if (!isFirst && engine.state === 'in-sync')
+      void session.checkGuest(limits.engine_command_ms).catch(() => undefined);
+    void this.#checkNeeds(survey, engine, isFirst);
   }
 
-  async #checkDisks(): Promise<void> {
-    this.#isChecking = true;
+  async #checkNeeds(survey: Survey, { drives }: Observed, isFirst: boolean): Promise<void> {
     try {
-      const storage = await this.#readStorage().catch(() => []);
-      const secret = await lostSecret(storage);
-      if (secret !== undefined) {
-        this.#report(`the secret ${secret} cannot be read on this host`);
-        return;
-      }
-      const logins = new Map(loginsOf(storage).map((one) => [one.name, one]));
-      const names = [...new Set([...this.#disks, ...logins.keys()])];
-      const found = await Promise.all(names.map((name) => isReachable(name, logins.get(name))));
-      const lost = names.find((_, at) => found[at] === false);
-      this.#report(lost === undefined ? null : `guest disk ${lost} cannot be reached on this host`);
-    } finally {
-      this.#isChecking = false;
+      survey.needs = promotionNeeds(withMedia(await this.#parts.readMachine(), drives));
+      survey.error = undefined;
+    } catch (error) {
+      survey.error = messageOf(error);
     }
+    // After a role reversal, the former QEMU holds the display port a little longer.
+    for (const need of survey.needs?.filter((one) => !isFirst || isEssential(one)) ?? []) {
+      const { name } = need;
+      if (!this.#running.has(name)) void this.#checkNeed(need);
+      else if (!isFirst)
+        survey.results.set(name, {
+          is_fatal: isEssential(need),
+          reason: `${name} does not answer on this host`,
+        });
+    }
+    this.#announce();
   }
+
+  async #checkNeed(need: Need): Promise<void> {
+    const { name } = need;
+    this.#running.add(name);
+    const result = await this.#checker.check(need);
+    this.#running.delete(name);
+    // The check may have outlasted the replica for which it began.
+    this.#survey?.results.set(name, result);
+    this.#announce();
+  }
+
+  #firstUnmet(isFatal: boolean): string | undefined {
+    const { needs = [], results } = this.#survey ?? {};
+    return needs.map(({ name }) => results?.get(name)).find((one) => one?.is_fatal === isFatal)?.reason;
+  }
+
+  #announce(): void {
+    const { log, onChange } = this.#parts;
+    const [before, problemBefore, warningBefore] = this.#announced;
+    const { readiness, problem, warning } = this;
+    this.#announced = [readiness, problem, warning];
+    if (warning !== undefined && warning !== warningBefore)
+      log.warn({ trouble: warning }, 'a failover to this node would be incomplete');
+    if (readiness === before && problem === problemBefore) return;
+    if (problem !== undefined) log.error({ trouble: problem }, 'a failover to this node would fail');
+    else if (before === 'unready') log.info('this node has everything for a failover again');
+    onChange();
+  }
+}
+
+/** Replaces the configured CD-ROM images with those of the running guest, if the engine reports them. */
+function withMedia(machine: MachineSpec, drives: Observed['drives']): MachineSpec {
+  const current = drives?.filter((drive) => drive.kind === 'cdrom') ?? [];
+  if (current.length === 0) return machine;
+  return { ...machine, cdroms: current.map(({ medium }) => ({ bus: 'ide', medium, properties: {} })) };
 }

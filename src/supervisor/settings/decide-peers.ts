@@ -4,12 +4,20 @@ import type { EngineStatus } from '../../engine/messages.js';
 import { coldBootNames, differingNames } from '../../pacemaker/parameter-texts.js';
 import type { Instances, PublishedSettings } from './peer-settings.js';
 
-type BootSettings = Pick<PublishedSettings, 'values' | 'shared'>;
+export type BootSettings = Pick<PublishedSettings, 'values' | 'shared' | 'domain'>;
 
 /** Whether two instances would boot different guests. A replica must then not be built: it could overwrite other disks. */
 export function bootsDifferently(resource: string, one: BootSettings, other: BootSettings): boolean {
   const names = coldBootNames.filter((name) => one.shared.includes(name) && other.shared.includes(name));
   return differingNames(resource, names, one.values, other.values).length > 0;
+}
+
+/**
+ * Whether an instance would resume the guest with the bridges, disks and passwords of an earlier domain XML. The files of two
+ * nodes may differ, so each is compared only with itself. While the guest's node has an edit pending too, the edit must wait.
+ */
+export function lagsBehind(instance: BootSettings, guest: BootSettings): boolean {
+  return instance.domain === 'edited' && guest.domain === 'current';
 }
 
 /**
@@ -23,9 +31,11 @@ export function peersToDial(
   instances: Instances,
 ): SyncEndpoints['peers'] {
   const peers = configured.flatMap((peer) => {
-    const settings = instances.get(peer.node)?.settings;
+    const { role, settings } = instances.get(peer.node) ?? {};
     if (!settings) return [peer];
     if (bootsDifferently(resource, own, settings)) return [];
+    // A node keeps a replica that it has.
+    if (role === 'secondary' && lagsBehind(settings, own)) return [];
     const rdma = [own, settings].every(
       ({ values }) => differingNames(resource, ['rdma'], values, {}).length > 0,
     );

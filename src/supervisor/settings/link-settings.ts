@@ -13,15 +13,15 @@ import { parsePort, reservationOf } from '../../pacemaker/sync-ports.js';
 import { cib, cibNodes, setPrivateAttribute } from '../../pacemaker/tools.js';
 import type { SettingsRecord } from '../../state/settings-record.js';
 import { readSyncRecord, writeSyncRecord } from '../../state/sync-record.js';
-import { peersToDial, peersToFence } from './decide-peers.js';
+import { peersToDial, peersToFence, type BootSettings } from './decide-peers.js';
 import { olderReleaseReason, type LiveEngine, type LiveEngineParts } from './live-engine.js';
-import { endpointAttribute, type Instances, type PublishedSettings } from './peer-settings.js';
+import { endpointAttribute, type Instances } from './peer-settings.js';
 
 export interface LinkContext extends LiveEngineParts {
   readonly engine: LiveEngine;
   readonly status: EngineStatus | undefined;
   readonly instances: Instances;
-  readonly own: Pick<PublishedSettings, 'values' | 'shared'>;
+  readonly own: BootSettings;
   /** The settings before this change. */
   readonly record: SettingsRecord;
 }

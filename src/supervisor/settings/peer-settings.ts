@@ -4,11 +4,17 @@ import * as v from 'valibot';
 import { queryAttributes } from '../../pacemaker/tools.js';
 import { nodeStateAttribute, parseNodeState, type NodeState } from '../../state/attribute.js';
 
+/** How a node's domain XML compares with the one that its instance started with. `unusable`: it is missing or invalid. */
+const domainState = v.picklist(['current', 'edited', 'unusable']);
+export type DomainState = v.InferOutput<typeof domainState>;
+
 const publishedSettings = v.object({
   listen: v.object({ address: v.string(), port: v.number() }),
   values: v.record(v.string(), v.optional(v.string())),
   /** The cold-boot parameters that must be equal on both nodes of a guest. */
   shared: v.array(v.string()),
+  /** Absent for release 0.3.0. */
+  domain: v.fallback(v.optional(domainState), undefined),
 });
 export type PublishedSettings = v.InferOutput<typeof publishedSettings>;
 

@@ -19,7 +19,8 @@ import { setPrivateAttribute } from '../../pacemaker/tools.js';
 import { readSettingsRecord, writeSettingsRecord, type SettingsRecord } from '../../state/settings-record.js';
 import type { ResourceState } from '../resource-state.js';
 import { applySettings } from './apply-settings.js';
-import { bootsDifferently } from './decide-peers.js';
+import { bootsDifferently, lagsBehind } from './decide-peers.js';
+import { DomainWatch } from './domain-watch.js';
 import { LiveEngine, type LiveEngineParts } from './live-engine.js';
 import {
   guestInstance,
@@ -37,6 +38,7 @@ export class SettingsReconciler {
   readonly #parts: LiveEngineParts;
   readonly #state: ResourceState;
   readonly #engine: LiveEngine;
+  readonly #domain: DomainWatch;
   readonly #configureWitness: (values: ParameterValues) => Promise<void>;
   readonly #queue = new SerialQueue();
   /** The state directory may hang, so its writes do not block a pass. */
@@ -49,6 +51,7 @@ export class SettingsReconciler {
   #checkedAt = -Infinity;
   #changedAt = -Infinity;
   #isRestartDue = false;
+  #isDomainEdited = false;
   #bootCheck: { readonly texts: ParameterTexts; readonly at: number; readonly error?: string } | undefined;
 
   /** @param configureWitness receives the values in effect after each pass */
@@ -61,6 +64,7 @@ export class SettingsReconciler {
     this.#parts = parts;
     this.#state = state;
     this.#engine = new LiveEngine(parts);
+    this.#domain = new DomainWatch(parts.paths, parts.log);
   }
 
   /** Why the first rejected parameter change is not in effect. */
@@ -70,7 +74,7 @@ export class SettingsReconciler {
     return name === undefined ? undefined : `${rejected[name] ?? ''}: the previous values remain in effect`;
   }
 
-  /** The guest has booted on another node with values that are pending here, so this instance cannot get a replica. */
+  /** The guest has booted on another node with changes that are pending here, so this instance cannot get a replica. */
   get isRestartDue(): boolean {
     return this.#isRestartDue && this.#state.local.seen?.state === 'empty';
   }
@@ -81,10 +85,16 @@ export class SettingsReconciler {
     if (isDue || !isDeepStrictEqual(this.#readConfigured(), this.#configured)) void this.reconcile();
   }
 
+  /** Publishes an edit of the domain XML without delay. An empty instance needs that, because another node may boot the guest. */
+  async checkDomain(): Promise<void> {
+    if ((await this.#domain.hasChanged()) && this.#queue.idle) await this.reconcile();
+  }
+
   #interval(): number {
     const { state } = this.#state.local.seen ?? {};
     const isChanging = monotonic() - this.#changedAt < limits.settings_poll_ms;
-    const mayNeedRestart = state === 'empty' && Boolean(this.#record?.pending.length);
+    const mayNeedRestart =
+      state === 'empty' && (Boolean(this.#record?.pending.length) || this.#isDomainEdited);
     if (isChanging || mayNeedRestart) return limits.settings_changing_poll_ms;
     return state === 'solo' || state === 'frozen'
       ? limits.settings_unprotected_poll_ms
@@ -100,11 +110,6 @@ export class SettingsReconciler {
       });
       this.#checkedAt = monotonic();
     });
-  }
-
-  /** Waits for the passes that have begun. */
-  drain(): Promise<void> {
-    return this.#queue.run(() => Promise.resolve());
   }
 
   /** Serves the `reload` request of an earlier release's agent. */
@@ -130,9 +135,11 @@ export class SettingsReconciler {
     this.#configured = configured;
     if (!configured) return;
     const record = this.#record ?? (await readSettingsRecord(paths.run_dir)) ?? (await this.#firstRecord());
+    const domain = await this.#domain.judge(() => bootProblem(valuesOf(launch.resource, record.values)));
+    this.#isDomainEdited = domain === 'edited';
     const instances = await queryInstances(launch.resource);
     const shared = coldBootNames.filter((name) => !launch.local_parameters?.includes(name));
-    const own = { values: record.values, shared };
+    const own = { values: record.values, shared, domain };
     const status = this.#state.local.seen;
     // This node is missing if the query failed. Other nodes would then be dialed at addresses that they have rejected.
     const known = instances.has(launch.node) ? instances : (this.#instances ?? instances);
@@ -144,8 +151,8 @@ export class SettingsReconciler {
     this.#isRestartDue =
       guest?.role === 'primary' &&
       guest.settings !== undefined &&
-      bootsDifferently(launch.resource, own, guest.settings);
-    await this.#publish({ listen: applied.ends.listen, values: applied.values, shared }, instances);
+      (bootsDifferently(launch.resource, own, guest.settings) || lagsBehind(own, guest.settings));
+    await this.#publish({ listen: applied.ends.listen, values: applied.values, shared, domain }, instances);
     await this.#save(await this.#checkPending(applied, configured));
     // A reload must not wait for name lookups or for a witness.
     const values = valuesOf(launch.resource, applied.values);

@@ -43,7 +43,8 @@ test.each([
 
 test('shows an outdated replica, a failed engine and clock lag', () => {
   expect(shown('empty', { sync: 'outdated' })).toBe('outdated');
-  expect(shown('in-sync', { lacks_disks: true })).toBe('in sync, disks out of reach');
+  expect(shown('in-sync', { readiness: 'unready' })).toBe('in sync, disks out of reach');
+  expect(shown('in-sync', { readiness: 'unchecked' })).toBe('in sync, checking');
   expect(shown('protected', {}, 999)).toBe('protected');
   expect(shown('frozen', {}, 3200)).toBe('frozen, clocks 3 s behind');
   for (const paused_for of ['freeze', 'ack']) {

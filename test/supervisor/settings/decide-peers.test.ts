@@ -33,6 +33,22 @@ test.each([{ config: '/other.xml' }, { disk_mode: 'replicated' }])(
 );
 
 test.each([
+  ['current', 'edited', 'secondary', false],
+  ['current', 'edited', 'replica', true],
+  ['edited', 'edited', 'secondary', true],
+  ['edited', 'current', 'secondary', true],
+  ['current', 'unusable', 'secondary', true],
+  ['current', undefined, 'secondary', true],
+] as const)(
+  'with a domain XML that is %s here and %s there, a %s is dialed: %s',
+  (here, domain, role, isDialed) => {
+    const instances = new Map([['n2', { role, settings: { ...own, listen: at(2), domain } }]]);
+    const peers = peersToDial('vm1', configured, { ...own, domain: here }, instances);
+    expect(peers.some(({ node }) => node === 'n2')).toBe(isDialed);
+  },
+);
+
+test.each([
   ['true', 'yes', true],
   ['true', 'false', undefined],
   ['', 'true', undefined],

@@ -1,0 +1,72 @@
+// Checks that a promotion could open a disk. Changes nothing, because the peer or the engine may be writing to the disk.
+import { monotonic } from '../common/clock.js';
+import { limits } from '../common/limits.js';
+import { isEncrypted, isRaw, nameOfSource, secretFilesOf, type BaseImage } from '../domain/disk-source.js';
+import { readHeaders, whyUnopenable } from '../host/images.js';
+import { isReachable, stampOf, type FileStamp } from '../host/reachable.js';
+import { locationOf } from './disk-location.js';
+import type { MachineSpec } from './machine-spec.js';
+
+type Disk = MachineSpec['disks'][number];
+
+/** The repeated check of one disk. */
+export class DiskCheck {
+  /** The disk's file at the first check. The engine refuses a replica in another file, and a disk that has shrunk. */
+  #first: FileStamp | undefined;
+  /** A key derivation takes seconds, so its result holds while the secrets and the key slots are the same. */
+  #unlocked:
+    { readonly inputs: string; readonly why: string | undefined; readonly until: number } | undefined;
+
+  /** Accepts the file that the next check finds. Call this when the engine opens the disk for a new replica. */
+  forgetFile(): void {
+    this.#first = undefined;
+  }
+
+  /** Returns why the disk cannot be opened, as the rest of a sentence that begins with its name. */
+  async run(disk: Disk): Promise<string | undefined> {
+    const inputs: unknown[] = [];
+    for (const path of new Set(secretFilesOf(disk))) {
+      const stamp = await stampOf(path, 'readable');
+      if (!stamp?.bytes) return `needs the secret ${path}, which is missing or empty on this host`;
+      inputs.push(stamp);
+    }
+    const images: readonly BaseImage[] = [disk, ...(disk.backing ?? [])];
+    for (const image of images) {
+      const { source, format, encryption, ends_chain } = image;
+      const unreachable = `cannot be reached on this host: ${nameOfSource(source)}`;
+      if (source.kind === 'local') {
+        const isOwn = image === disk;
+        const access = isOwn && !disk.read_only ? 'writable' : 'readable';
+        const stamp = await stampOf(source.path, access);
+        if (!stamp) return `${unreachable} is missing or not ${access}`;
+        const isReplica = isOwn && disk.marks !== null;
+        if ((stamp.is_device || !isReplica) && !(await isReachable(source.path, stamp)))
+          return `${unreachable} does not answer`;
+        if (isOwn && this.#isReplaced(disk, stamp))
+          return `was replaced or truncated on this host: put the original ${source.path} back`;
+      }
+      if (isRaw(image)) continue;
+      const followsHeader = image === images.at(-1) && format === 'qcow2' && ends_chain !== true;
+      const headers = await readHeaders(locationOf({ source, format, encryption }), followsHeader);
+      if ('why' in headers) return `${unreachable}: ${headers.why}`;
+      inputs.push(headers.details);
+    }
+    return isEncrypted(disk) ? await this.#unlock(disk, JSON.stringify(inputs)) : undefined;
+  }
+
+  #isReplaced(disk: Disk, stamp: FileStamp): boolean {
+    if (stamp.is_device) return false;
+    const first = (this.#first ??= stamp);
+    return (disk.marks !== null && stamp.inode !== first.inode) || (isRaw(disk) && stamp.bytes < first.bytes);
+  }
+
+  async #unlock(disk: Disk, inputs: string): Promise<string | undefined> {
+    if (this.#unlocked?.inputs !== inputs || monotonic() >= this.#unlocked.until) {
+      const why = await whyUnopenable(locationOf(disk));
+      const until = why === undefined ? Infinity : monotonic() + limits.unlock_retry_ms;
+      this.#unlocked = { inputs, why, until };
+    }
+    const { why } = this.#unlocked;
+    return why && `cannot be unlocked on this host (${why}): copy the primary's secret files here`;
+  }
+}

@@ -1,0 +1,86 @@
+// Checks the entries of `promotion-needs.ts` on this host.
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import { messageOf, systemCodeOf } from '../common/error.js';
+import { listeningPorts } from '../host/listening-ports.js';
+import { isLocalFileSystem, mountContaining } from '../host/mounts.js';
+import { isReachable, stampOf } from '../host/reachable.js';
+import { DiskCheck } from './check-disk.js';
+import type { Need } from './promotion-needs.js';
+
+export interface UnmetNeed {
+  /** A promotion would fail. Otherwise the guest would resume with its disks and its connections. */
+  readonly is_fatal: boolean;
+  readonly reason: string;
+}
+
+/** Whether a promotion can fail for lack of this. */
+export function isEssential({ kind }: Need): boolean {
+  return kind !== 'display' && kind !== 'socket-directory';
+}
+
+export class NeedChecker {
+  readonly #disks = new Map<string, DiskCheck>();
+
+  /** See {@link DiskCheck.forgetFile}. */
+  forgetFiles(): void {
+    for (const disk of this.#disks.values()) disk.forgetFile();
+  }
+
+  /** Returns undefined if the need is met. Never throws, but waits for as long as the storage hangs. */
+  async check(need: Need): Promise<UnmetNeed | undefined> {
+    const why = await this.#whyUnmet(need).catch(
+      (error: unknown) => `cannot be checked on this host: ${messageOf(error)}`,
+    );
+    if (why === undefined) return undefined;
+    const is_fatal = isEssential(need) && !(need.kind === 'medium' && (await staysReadable(need.path)));
+    return { is_fatal, reason: `${need.name} ${why}` };
+  }
+
+  async #whyUnmet(need: Need): Promise<string | undefined> {
+    switch (need.kind) {
+      case 'disk': {
+        const check = this.#disks.get(need.name) ?? new DiskCheck();
+        this.#disks.set(need.name, check);
+        return await check.run(need.disk);
+      }
+      case 'medium': {
+        const stamp = await stampOf(need.path, 'readable');
+        const isThere = stamp && (await isReachable(need.path, stamp));
+        return isThere ? undefined : 'cannot be read on this host: restore it, or eject it with kemari media';
+      }
+      case 'program':
+        return (await stampOf(need.path, 'executable'))
+          ? undefined
+          : 'cannot be run on this host: install it';
+      case 'socket-directory':
+        return (await stampOf(need.path, 'writable'))
+          ? undefined
+          : `cannot be created on this host: create the directory ${need.path}`;
+      case 'display':
+        return await whyCannotListen(need.address, need.port);
+    }
+  }
+}
+
+/** QEMU can still read a local file that was deleted after it opened the file. */
+async function staysReadable(path: string): Promise<boolean> {
+  if (path.startsWith('/dev/')) return false;
+  return await mountContaining(path).then(
+    ({ fstype }) => isLocalFileSystem(fstype),
+    () => false,
+  );
+}
+
+/** Binds another port, because a promotion may need this one at the same moment. */
+async function whyCannotListen(address: string, port: number | null): Promise<string | undefined> {
+  const server = createServer().listen(0, address);
+  try {
+    await once(server, 'listening');
+  } catch (error) {
+    return `cannot listen on ${address} on this host (${systemCodeOf(error) ?? messageOf(error)}): add that address`;
+  }
+  server.close();
+  const isTaken = port !== null && (await listeningPorts(address)).includes(port);
+  return isTaken ? `cannot listen on this host: stop the program that uses TCP port ${port}` : undefined;
+}
