@@ -100,7 +100,8 @@ async function powerOffDirectly(paths: ResourcePaths, env: Environment, deadline
   const left = deadline - monotonic();
   if (left < limits.shutdown_min_ms) return;
   const asked = withEngine(paths.engine_socket, async (engine) => {
-    if (await askToPowerOff(engine, shutdownMode(env))) await hasPoweredOff(engine, deadline);
+    const mode = shutdownMode(env);
+    if (await askToPowerOff(engine, mode)) await hasPoweredOff(engine, mode, deadline);
   });
   await bounded('the guest shutdown', asked, left);
 }

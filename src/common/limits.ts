@@ -52,6 +52,12 @@ export const limits = {
   shutdown_min_ms: 3_000,
   /** Poll interval during a guest shutdown. */
   shutdown_poll_ms: 100,
+  /** Interval of the shutdown requests. A guest that is still booting, or whose screen is off, ignores the first one. */
+  shutdown_repeat_ms: 15_000,
+  /** A guest's shutdown after SIGTERM. */
+  sigterm_shutdown_ms: 90_000,
+  /** Time for a SIGTERM that the supervisor has received to reach the engine too. */
+  sigterm_spread_ms: 100,
   /** Graceful stop by the supervisor before all processes are killed. */
   supervisor_stop_ms: 12_000,
   /** Restart of a dead supervisor during a stop. */
@@ -134,6 +140,10 @@ export const limits = {
   disk_stuck_ms: 5_000,
   /** Wait for the peers' node state attributes while the resource is stopped. */
   peer_states_ms: 3_000,
+  /** Poll interval for the VMs in boot_after. */
+  boot_order_poll_ms: 2_000,
+  /** How long such a VM still counts as up. Its switchover would otherwise fail a promote that is already scheduled. */
+  boot_order_grace_ms: 10_000,
   /** Interval for inspecting the disks again while the first start is undecided. */
   candidate_check_ms: 10_000,
   /** How long a start waits for the background publisher of a probe. */

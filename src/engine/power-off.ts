@@ -44,16 +44,33 @@ export function isOff({ state, guest, paused_for }: EngineStatus): boolean {
   return state === 'ended' || (state === 'frozen' && guest === 'paused' && paused_for === null);
 }
 
-/** Waits for the guest to power off and passes each status to `see`. @returns false on timeout */
+/** Returns a function for the polls that follow a shutdown request. It repeats the request when that is due. */
+export function shutdownRepeater(owner: GuestOwner, mode: ShutdownMode): () => Promise<void> {
+  let askedAt = monotonic();
+  return async () => {
+    if (monotonic() - askedAt < limits.shutdown_repeat_ms) return;
+    askedAt = monotonic();
+    // The guest may have just powered off. An error must not cut a running shutdown short.
+    await requestShutdown(owner, mode).catch(() => undefined);
+  };
+}
+
+/**
+ * Waits for the guest to power off after a request, and passes each status to `see`.
+ * @returns false on timeout
+ */
 export async function hasPoweredOff(
   owner: GuestOwner,
+  mode: ShutdownMode,
   deadline: number,
   see: (engine: EngineStatus) => Promise<void> = () => Promise.resolve(),
 ): Promise<boolean> {
+  const repeat = shutdownRepeater(owner, mode);
   while (monotonic() < deadline) {
     const engine = await owner.status();
     if (isOff(engine)) return true;
     await see(engine);
+    await repeat();
     await sleep(limits.shutdown_poll_ms);
   }
   return false;

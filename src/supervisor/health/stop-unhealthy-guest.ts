@@ -4,7 +4,7 @@ import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { EngineStatus } from '../../engine/messages.js';
-import { requestShutdown, type ShutdownMode } from '../../engine/power-off.js';
+import { requestShutdown, shutdownRepeater, type ShutdownMode } from '../../engine/power-off.js';
 import type { EngineSession } from '../process/engine-session.js';
 
 /** How to stop an unhealthy guest, and the deadlines. */
@@ -29,7 +29,7 @@ export async function stopUnhealthyGuest(
   try {
     if (monotonic() < shutdown) {
       await requestShutdown(session, mode);
-      const ended = await awaitEnded(session, shutdown);
+      const ended = await awaitEnded(session, shutdown, shutdownRepeater(session, mode));
       if (ended) return ended;
       log.warn('the unhealthy guest did not shut down in time; forcing power off');
     }
@@ -41,11 +41,16 @@ export async function stopUnhealthyGuest(
   }
 }
 
-async function awaitEnded(session: EngineSession, deadline: number): Promise<EngineStatus | undefined> {
+async function awaitEnded(
+  session: EngineSession,
+  deadline: number,
+  repeat?: () => Promise<void>,
+): Promise<EngineStatus | undefined> {
   for (;;) {
     const engine = await session.status();
     if (engine.state === 'ended') return engine;
     if (monotonic() >= deadline) return undefined;
+    await repeat?.();
     await sleep(limits.shutdown_poll_ms);
   }
 }

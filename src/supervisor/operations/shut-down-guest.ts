@@ -79,7 +79,8 @@ export async function shutDownGuest(
         session.enterSolo(next, undefined),
       );
     };
-    if (await hasPoweredOff(session, deadline, releaseOutput)) log.info('the guest has powered itself off');
+    if (await hasPoweredOff(session, mode, deadline, releaseOutput))
+      log.info('the guest has powered itself off');
     else log.warn('the guest did not shut down in time; forcing power off');
   } catch (error) {
     log.warn({ error: messageOf(error) }, 'failed to shut down the guest; forcing power off');

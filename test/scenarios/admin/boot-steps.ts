@@ -108,7 +108,7 @@ export function follow(guest: ProtectedGuest, { next_step }: Protection): Promis
   return shell(guest, node, command);
 }
 
-/** A guest that is still booting would miss the power button, and its stop would wait for the timeout. */
+/** A guest that is still booting would miss the power button, and its stop would wait for the next press. */
 export async function awaitService({ lab, address }: ProtectedGuest): Promise<void> {
   await (await Traffic.start(lab, { address })).stop();
 }
