@@ -169,7 +169,7 @@ pub const VCPU_STOP_TIME: Duration = Duration::from_micros(600);
 pub const DISK_FAILOVER_WAIT: Duration = Duration::from_secs(5);
 /// The least time between the starts of two such waits, so that a bad disk does not stall a guest that cannot fail over.
 pub const DISK_FAILOVER_WAIT_INTERVAL: Duration = Duration::from_mins(1);
-/// Grace period between SIGTERM and SIGKILL for a storage daemon.
+/// Grace period between SIGINT and SIGKILL for a storage daemon.
 pub const STORAGE_DAEMON_END: Duration = Duration::from_secs(10);
 /// Read size during a disk resync.
 pub const COPY_PIECE_BYTES: u64 = 4 << 20;

@@ -29,6 +29,7 @@ use crate::report;
 use crate::respawn::Respawner;
 use crate::role::{Engine, Fatal, LinkRevisions, Next, PeerCaller, Secondary};
 use crate::spec::{Spec, SpecError, TransportChoice};
+use crate::sys::process::block_sigterm;
 use crate::wake::Wake;
 
 /// The reason for an unrequested engine exit.
@@ -123,6 +124,11 @@ pub fn engine(
     set_log_level: SetLogLevel,
 ) -> Result<(), EngineError> {
     let spec = Spec::read(spec_path)?;
+    if spec.supervisor.is_some() {
+        // A host shutdown signals all processes at once. The supervisor sees the pending signal, and needs the engine and
+        // its children for a clean stop. No other thread exists yet.
+        block_sigterm();
+    }
     let run = if spec.xen.is_some() {
         run_with::<xen::Guest>
     } else {

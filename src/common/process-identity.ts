@@ -1,4 +1,5 @@
 import { readFileSync, readdirSync } from 'node:fs';
+import { constants } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from './clock.js';
 import { systemCodeOf } from './error.js';
@@ -71,6 +72,16 @@ export function isAlive(identity: ProcessIdentity): boolean {
 /** Whether the process can still execute code or issue I/O. An exiting process cannot. */
 export function isRunning(identity: ProcessIdentity): boolean {
   return isAlive(identity) && !isExiting(identity);
+}
+
+/** Whether the process has received SIGTERM while it blocks that signal. See ShdPnd in proc(5). */
+export function hasPendingSigterm({ pid }: ProcessIdentity): boolean {
+  try {
+    const [, mask = '0'] = /^ShdPnd:\s*(\w+)$/m.exec(readFileSync(`/proc/${pid}/status`, 'latin1')) ?? [];
+    return ((BigInt(`0x${mask}`) >> BigInt(constants.signals.SIGTERM - 1)) & 1n) === 1n;
+  } catch {
+    return false;
+  }
 }
 
 /** Sends SIGKILL, which also terminates a stopped process. */

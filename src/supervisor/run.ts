@@ -29,7 +29,7 @@ import { serve } from './server.js';
 import { Supervisor } from './supervisor.js';
 import { Syslog } from './syslog.js';
 
-/** `kemari supervise RUN_DIR`: the process between the actions and the engine. Ends after a `stop`. */
+/** `kemari supervise RUN_DIR`: the process between the actions and the engine. Ends after a `stop` or SIGTERM. */
 export async function supervise(runDir: string, env: Environment): Promise<number> {
   // For this process only: see start-supervisor.ts.
   delete process.env['NODE_OPTIONS'];
@@ -122,13 +122,24 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
   else await enterScope();
   const attached = engine && supervisor.boot();
   if (attached) await Promise.race([attached, sleep(limits.attach_ms)]);
+  let exit: () => void;
   const stopped = new Promise<void>((resolve, reject) => {
+    exit = resolve;
     serve(paths.supervisor_socket, { supervisor, fileSystems }, log, resolve).then(() => {
       log.info({ node: launch.node }, 'supervisor started');
       if (!attached) void supervisor.boot();
     }, reject);
   });
+  // A signal to this process alone leaves the instance running. The engine then starts another supervisor.
+  process.on('SIGTERM', () => {
+    void sleep(limits.sigterm_spread_ms)
+      .then(() => supervisor.checkSigterm())
+      .then(exit);
+  });
   const ticker = setInterval(() => {
+    void supervisor.checkSigterm().then((hasStopped) => {
+      if (hasStopped) exit();
+    });
     supervisor.tick();
     fileSystems.tick(stateStore.durable?.role === 'primary');
     void syslog.flush();

@@ -19,6 +19,7 @@ import type { Tuning } from '../common/tuning.js';
 import { SettingsReconciler } from './settings/settings-reconciler.js';
 import { Promoter, type Promoted } from './operations/promote.js';
 import { ResourceState, type SupervisorParts } from './resource-state.js';
+import { SigtermWatch } from './operations/sigterm.js';
 import { Stopper } from './operations/stop.js';
 import type { ArmerParts } from './witness/armer.js';
 import { WitnessCoordinator } from './witness/witness-coordinator.js';
@@ -38,6 +39,7 @@ export class Supervisor {
   readonly #promoter: Promoter;
   readonly #demoter: Demoter;
   readonly #stopper: Stopper;
+  readonly #sigterm: SigtermWatch;
   readonly #settings: SettingsReconciler;
   /** Why the agent of an earlier release could not apply the last parameter change. */
   #reloadError: string | undefined;
@@ -77,6 +79,7 @@ export class Supervisor {
       this.#witness.armer.configure(values),
     );
     this.#stopper = new Stopper(parts, this.#state, this.#coordinator);
+    this.#sigterm = new SigtermWatch(parts, this.#state, (shutdownMs, mode) => this.stop(shutdownMs, mode));
   }
 
   /** See {@link ResourceState.boot}. */
@@ -213,6 +216,11 @@ export class Supervisor {
     // The reporter comes first, because the stop replaces the phase that tells of a failure.
     await Promise.all([this.#reporter.withdraw(), this.#stopper.stop(shutdownMs, mode)]);
     await this.#witness.armer.withdraw();
+  }
+
+  /** See {@link SigtermWatch.check}. */
+  checkSigterm(): Promise<boolean> {
+    return this.#sigterm.check();
   }
 
   #onEvent(event: Parameters<SessionOwner['onEvent']>[0]): void {

@@ -40,10 +40,33 @@ pub fn spawn_bound(mut command: Command, inherit: &[BorrowedFd<'_>]) -> io::Resu
     command.spawn()
 }
 
+/// Blocks SIGTERM in the calling thread, and in the threads and processes that it starts afterwards.
+pub fn block_sigterm() {
+    // SAFETY: sigset_t is plain data, and each call gets a pointer to the local set. No call can fail with these arguments.
+    unsafe {
+        let mut set: libc::sigset_t = std::mem::zeroed();
+        libc::sigemptyset(&raw mut set);
+        libc::sigaddset(&raw mut set, libc::SIGTERM);
+        libc::pthread_sigmask(libc::SIG_BLOCK, &raw const set, std::ptr::null_mut());
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use std::os::fd::AsFd;
+
+    #[test]
+    fn child_inherits_blocked_sigterm() {
+        let run = || {
+            block_sigterm();
+            let mut command = Command::new("grep");
+            command.args(["-q", "^SigBlk:.*4000$", "/proc/self/status"]);
+            let mut child = spawn_bound(command, &[]).expect("spawn");
+            child.wait().expect("wait").success()
+        };
+        assert!(std::thread::spawn(run).join().expect("join"));
+    }
 
     #[test]
     fn child_inherits_given_descriptors() {

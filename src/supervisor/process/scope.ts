@@ -13,6 +13,9 @@ import { tool } from '../../pacemaker/tools.js';
 const JOIN_TIMEOUT_MS = 10_000;
 const RETRY_MS = 100;
 
+/** Pacemaker starts after all of these, so they never delay the scope. */
+const NEEDED_UNITS = ['local-fs.target', 'network.target', 'resource-agents-deps.target', 'corosync.service'];
+
 const MANAGER = ['org.freedesktop.systemd1', '/org/freedesktop/systemd1', 'org.freedesktop.systemd1.Manager'];
 
 /** What `joinScope` needs from the host. */
@@ -45,6 +48,9 @@ function startMethod(resource: string): string[] {
     ['PIDs', 'au', '1', String(process.pid)],
     // Units stop in reverse order, so Pacemaker switches the guest over before a shutdown stops the scope.
     ['Before', 'as', '1', 'pacemaker.service'],
+    // An instance that Pacemaker has left running stops on SIGTERM. It needs its disks, the sync link and quorum for that.
+    ['After', 'as', String(NEEDED_UNITS.length), ...NEEDED_UNITS],
+    ['TimeoutStopUSec', 't', String((limits.sigterm_shutdown_ms + 2 * limits.supervisor_stop_ms) * 1000)],
     // Delegation lets a later supervisor join the scope, and keeps systemd from stopping it after an OOM kill. It
     // names no controller, because the cpu controller would disable the autogroup that the priority boost uses.
     ['DelegateControllers', 'as', '0'],

@@ -111,7 +111,7 @@ await_start 1
 pacemaker=$(systemctl show --value --property MainPID pacemaker)
 echo "started=$(cgroups)"
 echo "qemu_capabilities=$(awk '/^CapPrm/ { print $2 }' "/proc/$(pid_of qemu)/status")"
-systemctl show --property Before,Delegate,DelegateControllers,OOMPolicy "$scope"
+systemctl show --property After,Before,Delegate,DelegateControllers,OOMPolicy "$scope"
 
 # A supervisor that starts outside the scope, as it does from an OCF action, joins the running engine.
 # It already waits for the lock, so it wins against the replacement that the engine would start.
@@ -131,6 +131,11 @@ await_start 2
 echo "oom_kills=$(awk '$1 == "oom_kill" { print $2 }' /sys/fs/cgroup/machine.slice/memory.events)"
 echo "pacemaker_restarted=$((pacemaker != $(systemctl show --value --property MainPID pacemaker)))"
 echo "restarted=$(cgroups)"
+
+# systemd sends SIGTERM to the whole scope, as it does at a shutdown in maintenance mode.
+systemctl stop "$scope"
+echo "sigterm=$(grep -oP '"msg":"\K[^"]+' /var/log/kemari/vm1.log | tail -n 1)"
+await_start 3
 
 journalctl --lines 0 --cursor-file /run/cursor >/dev/null
 systemctl poweroff

@@ -39,6 +39,11 @@ test('Pacemaker survives an OOM kill of QEMU and restarts the instance', () => {
   expect(values('restarted')).toEqual([SCOPE]);
 });
 
+test('a secondary stops cleanly with its scope, which stops before the network', () => {
+  expect(values('sigterm')).toEqual(['stopped']);
+  expect(values('After').join(' ')).toContain('network.target');
+});
+
 test('at host shutdown Pacemaker stops the VM, and systemd does not', () => {
   expect(values('Before').join(' ')).toContain('pacemaker.service');
   const journal = values('shutdown').join('\n');

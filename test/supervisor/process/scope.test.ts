@@ -1,5 +1,6 @@
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { limits } from '../../../src/common/limits.js';
 import { hostSystemd, joinScope, setCpuWeight, type Systemd } from '../../../src/supervisor/process/scope.js';
 
 const OUTSIDE = '0::/system.slice/pacemaker.service\n';
@@ -29,6 +30,17 @@ test.for([
   expect(await joinScope('vm1', systemd)).toBeUndefined();
   expect(systemd.methods).toEqual(methods);
   expect(await systemd.cgroups()).toBe(INSIDE);
+});
+
+test('systemd stops the scope before the network, and waits for a guest shutdown', async () => {
+  const systemd = mock(0);
+  const call = vi.spyOn(systemd, 'call');
+  await joinScope('vm1', systemd);
+  const method = call.mock.calls[0]?.[0].join(' ') ?? '';
+  expect(method).toMatch(/ After as 4 \S+ network.target \S+ corosync.service /);
+  expect(Number(/TimeoutStopUSec t (\d+)/.exec(method)?.[1])).toBeGreaterThan(
+    limits.sigterm_shutdown_ms * 1000,
+  );
 });
 
 test('a supervisor that the engine respawned is already in the scope', async () => {

@@ -68,12 +68,12 @@ impl Process {
         last.map_or(otherwise, |line| io::Error::other(without_options(line)))
     }
 
-    /// Sends SIGTERM, then SIGKILL after a timeout. Returns the daemon's stderr.
+    /// Sends SIGINT, because SIGTERM may be blocked, then SIGKILL after a timeout. Returns the daemon's stderr.
     pub(super) fn end(&mut self) -> String {
         let Some(parent_thread) = self.parent_thread.take() else {
             return String::new();
         };
-        let _ = pidfd_send_signal(&self.pidfd, Signal::TERM);
+        let _ = pidfd_send_signal(&self.pidfd, Signal::INT);
         if !self.exits_within(STORAGE_DAEMON_END) {
             let _ = pidfd_send_signal(&self.pidfd, Signal::KILL);
         }
