@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { monotonic } from '../common/clock.js';
-import { actionBudget } from '../pacemaker/environment.js';
+import { actionBudget, isRunByPacemaker } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { initialParameters, isReloadPending, recordParameters } from '../pacemaker/parameter-record.js';
 import { toAgentError } from '../common/error.js';
@@ -27,6 +27,7 @@ export async function promote(env: Environment): Promise<number> {
     const { noRunDirError } = await import('./orphans.js');
     throw await noRunDirError(paths, ': start it before promoting it');
   }
+  if (!isRunByPacemaker(env)) await (await import('./manual-promote.js')).refuseIfPrimaryConnected(paths);
   const initial = initialParameters(paths.run_dir) ?? env;
   if (existsSync(paths.empty_marker) || COLD_BOOT_VARIABLES.some((name) => initial[name] !== env[name]))
     await (await import('./restart-instance.js')).restartBeforeBoot(paths, env);
