@@ -38,7 +38,7 @@ export interface Domain {
   readonly resource: string;
   readonly name: string;
   readonly uuid: string;
-  /** -1 unless the domain is active on this node. */
+  /** -1 unless the domain is active on some node. */
   readonly id: number;
   readonly state: DomainState;
   /** Defined if the guest is on this node. */
@@ -64,7 +64,7 @@ export interface Domain {
 /** A domain whose guest is on this node. */
 export type LocalDomain = Domain & { readonly qemu_pid: number };
 
-/** Lists and events use this. They omit a guest on another node, so that monitoring counts it only once. */
+/** A guest on another node counts, because a script would take an inactive domain's disks for unused. */
 export function isActive({ id }: Domain): boolean {
   return id !== -1;
 }

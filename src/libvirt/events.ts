@@ -28,14 +28,19 @@ const METADATA = { description: 0, title: 1 } as const;
 
 export type Change = keyof typeof LIFECYCLE | keyof typeof METADATA;
 
+/** Lifecycle events describe this node, so a guest that moves away stops here. */
+function isHere(domain: Domain): boolean {
+  return isActive(domain) && domain.state !== 'elsewhere';
+}
+
 function stateChanges(before: Domain, after: Domain): Change[] {
   const [was, is] = [before.state, after.state];
-  if (!isActive(after)) return isActive(before) ? [is] : [];
+  if (!isHere(after)) return isHere(before) ? [is] : [];
   if (is === 'stopping') return was === is ? [] : [is];
   const isRunning = STATES[is][0] === STATES.booted[0];
   if (before.id !== after.id) {
     // The guest may have left and returned between two readings.
-    const left: Change[] = isActive(before) ? [is === 'booted' ? 'off' : 'elsewhere'] : [];
+    const left: Change[] = isHere(before) ? [is === 'booted' ? 'off' : 'elsewhere'] : [];
     return isRunning ? [...left, is] : [...left, 'arrived', is];
   }
   if (STATES[was][0] === STATES[is][0]) return [];

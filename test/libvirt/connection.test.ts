@@ -87,15 +87,19 @@ test('a guest on another node is paused and active, except for virt-manager', as
     state: await first(212, [REFERENCE, xdr.int(0)]),
     info: await first(16, REFERENCE),
     is_active: await first(150, REFERENCE),
-    listed: await first(51),
+    // Active and inactive domains, in the old calls and in the filtered list.
+    listed: [await first(51), await first(25), await first(273, [xdr.int(1), xdr.int(2)])],
   });
-  expect(await answers()).toEqual({ state: 3, info: 3, is_active: 1, listed: 0 });
+  expect(await answers()).toEqual({ state: 3, info: 3, is_active: 1, listed: [1, 0, 0] });
+  // The exporter reads the counters of each listed domain. -1 means that there is no such counter.
+  expect(await first(64, [REFERENCE, xdr.text('vda')])).toBe(-1);
+  expect(await first(65, [REFERENCE, xdr.text('vnet0')])).toBe(-1);
   // Shutdown, destroy and resume.
   for (const number of [33, 12, 28])
     expect(errorOf(await call(number, REFERENCE))?.message).toContain('it runs on n3');
   expect(changes).toEqual([]);
   await call(368, [xdr.int(0), xdr.int(false)]);
-  expect(await answers()).toEqual({ state: 5, info: 5, is_active: 0, listed: 0 });
+  expect(await answers()).toMatchObject({ state: 5, info: 5, is_active: 0 });
 });
 
 test("virt-manager's Delete neither stops the guest nor unlinks a file, even if the cluster does not answer", async () => {

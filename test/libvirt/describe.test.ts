@@ -85,7 +85,7 @@ test('the title says whether the VM is protected, and where it runs', () => {
 test('a domain is active until the whole resource has stopped', () => {
   const [ACTIVE, RUNNING] = [0x1, 0x10];
   const all = [DOMAIN, STOPPING, ELSEWHERE, OFF];
-  expect(all.filter((one) => matchesFilter(one, ACTIVE))).toEqual([DOMAIN, STOPPING]);
+  expect(all.filter((one) => matchesFilter(one, ACTIVE))).toEqual([DOMAIN, STOPPING, ELSEWHERE]);
   expect(all.filter((one) => matchesFilter(one, RUNNING))).toEqual([DOMAIN]);
 });
 

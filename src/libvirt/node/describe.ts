@@ -26,7 +26,7 @@ export interface ClusterVm {
   readonly changed_media: ChangedMedia;
 }
 
-/** The domain id is QEMU's PID. A stopping domain without a local guest gets an id above every PID. */
+/** The domain id is QEMU's PID. An active domain without a local guest gets an id above every PID. */
 const PID_LIMIT = 2 ** 22;
 
 function stateOf(
@@ -88,7 +88,7 @@ export function describeDomain(
   const file = validIdentity(guest?.xml) ?? configured;
   if (!file) return undefined;
   const state = stateOf(vm, guest);
-  const id = guest?.qemu_pid ?? (state === 'stopping' ? PID_LIMIT + takenNames.length : -1);
+  const id = guest?.qemu_pid ?? (state === 'off' || state === 'down' ? -1 : PID_LIMIT + takenNames.length);
   const name = file.name === '' || takenNames.includes(file.name) ? vm.resource : file.name;
   const { title, description, uuid } = withProtection({ ...file, name }, vm, state, guest);
   const identity = { name, uuid, title, description };

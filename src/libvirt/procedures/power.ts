@@ -29,7 +29,7 @@ async function start(reference: DomainReference, flags: number, session: Session
       'wrong-state',
       `domain ${found.name} is still stopping: wait until it is shut off`,
     );
-  if (isActive(found) || found.state === 'elsewhere')
+  if (isActive(found))
     throw new LibvirtError(
       'wrong-state',
       `domain ${found.name} is already running on ${found.primary ?? 'this node'}`,

@@ -1,7 +1,16 @@
 // Procedures that return the counters of a domain.
 import { quote } from '../../common/error.js';
 import { printable } from '../../common/printable.js';
-import { isLocal, matchesFilter, requireDrive, STATES, type Domain, type LocalDomain } from '../domain.js';
+import {
+  isActive,
+  isLocal,
+  matchesFilter,
+  requireDrive,
+  requireLocal,
+  STATES,
+  type Domain,
+  type LocalDomain,
+} from '../domain.js';
 import { LibvirtError } from '../error.js';
 import type { DiskUsage, Hypervisor, Traffic } from '../hypervisor.js';
 import { domainReference as domain, list, text, uint } from '../wire/decode.js';
@@ -99,6 +108,13 @@ async function recordOf(one: Domain, selection: number, hypervisor: Hypervisor):
   return [xdr.domainReference(one), xdr.list(parameters)];
 }
 
+/** An exporter asks each active domain for its counters, and one error fails its whole scrape. */
+function lacksCounters(one: Domain): boolean {
+  return isActive(one) && !isLocal(one);
+}
+
+const unknownCounters = (length: number): xdr.Xdr => Array.from({ length }, () => xdr.hyper(UNKNOWN));
+
 export const statisticsProcedures = {
   getAll: procedure(
     344,
@@ -113,7 +129,9 @@ export const statisticsProcedures = {
     },
   ),
   getDisk: procedure(64, 'read', { domain, disk: text }, async (args, session) => {
-    const found = await session.findLocal(args.domain);
+    const any = await session.find(args.domain);
+    if (lacksCounters(any)) return unknownCounters(5);
+    const found = requireLocal(any);
     // An empty name asks for the sum of all disks.
     const selected = args.disk === '' ? found.drives : [requireDrive(found, args.disk)];
     const disks = await session.hypervisor.diskUsage(found);
@@ -123,7 +141,9 @@ export const statisticsProcedures = {
     return [sum('reads'), sum('read_bytes'), sum('writes'), sum('written_bytes'), UNKNOWN].map(xdr.hyper);
   }),
   getInterface: procedure(65, 'read', { domain, device: text }, async (args, session) => {
-    const found = await session.findLocal(args.domain);
+    const any = await session.find(args.domain);
+    if (lacksCounters(any)) return unknownCounters(8);
+    const found = requireLocal(any);
     const usage = (await session.hypervisor.interfaceUsage(found)).get(args.device);
     if (usage) return [...usage.received, ...usage.sent].map(xdr.hyper);
     const message = `domain ${found.name} has no interface "${printable(quote(args.device))}": see virsh domiflist`;

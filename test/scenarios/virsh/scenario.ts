@@ -58,7 +58,7 @@ function reading(): void {
     expect(await remoteVirsh(primary, 'list', '--title')).toMatch(
       new RegExp(`${qemu_pid} +vm1 +running +vm1 \\(protected\\)`),
     );
-    expect(await virsh(secondary, 'list', '--all', '--title')).toMatch(
+    expect(await virsh(secondary, 'list', '--title')).toMatch(
       new RegExp(`vm1 +paused +vm1 \\(protected, runs on ${primary}\\)`),
     );
     expect(await virsh(primary, 'dominfo', 'vm1')).toMatch(/CPU\(s\): +1\n.*Max memory: +262144 KiB/s);
