@@ -5,6 +5,7 @@ import { writeAll } from '../common/write-all.js';
 import type { Element } from '../common/xml.js';
 import { examineFirewall } from '../doctor/examine-firewall.js';
 import { examineHost, type HostEvidence } from '../doctor/examine-host.js';
+import { examineLibvirtGuests } from '../doctor/examine-libvirt-guests.js';
 import { examineTimeoutsForSize } from '../doctor/examine-operations.js';
 import { examineThrottle } from '../doctor/examine-throttle.js';
 import { examineXen } from '../doctor/examine-xen.js';
@@ -13,6 +14,7 @@ import type { DoctorEvidence, Finding } from '../doctor/finding.js';
 import { readCorosync } from '../doctor/corosync.js';
 import { readSettings } from '../doctor/settings.js';
 import { readFirewallFiles } from '../host/firewall.js';
+import { readGuestsService } from '../host/libvirt-guests.js';
 import { readOverview } from '../monitoring/overview.js';
 import { quorumVotes } from '../pacemaker/quorum-votes.js';
 import { cib, clusterStatus, corosyncMap, fencersOf, fencingRecords } from '../pacemaker/tools.js';
@@ -49,6 +51,7 @@ export async function doctor({ json }: { readonly json: boolean }, env: Environm
     ...timeouts,
   ];
   findings.push(...examineFirewall(host.node, await readFirewallFiles()));
+  findings.push(...examineLibvirtGuests(host.node, await readGuestsService()));
   writeAll(1, json ? `${JSON.stringify(findings)}\n` : `${findings.map(describe).join('\n')}\n`);
   return findings.every(({ verdict }) => verdict === 'good') ? 0 : 1;
 }
