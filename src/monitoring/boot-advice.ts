@@ -2,7 +2,7 @@ import { failuresOf } from '../pacemaker/cluster-status.js';
 import { adviceAttribute } from '../supervisor/boot/attributes.js';
 import type { Verdict, VmEvidence } from './assess.js';
 
-/** Replaces the reason and the next step if a supervisor waits for the operator to choose between the nodes' disks. */
+/** Replaces the reason and the next step if a supervisor has published advice. */
 export async function withBootAdvice<Result extends Verdict>(
   { resource, cluster, instances }: VmEvidence,
   verdict: Result,

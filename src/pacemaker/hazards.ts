@@ -10,8 +10,9 @@ import {
 } from './constraints.js';
 import { isDcOlderThan } from './dc-version.js';
 import { CONSTRAINT_REMEDY, constraintId, parseConstraint } from './fencing-constraint.js';
+import { resourceNames } from './parameter-kinds.js';
 import { INFINITY, parseScore, type ResourceSettings } from './resource-settings.js';
-import { idOf, pairsOf } from './resources.js';
+import { idOf, pairsOf, vmResources } from './resources.js';
 
 export interface Hazard {
   readonly reason: string;
@@ -34,6 +35,7 @@ export function hazardsOf(cib: Element, vm: ResourceSettings): Hazard[] {
     ...preferenceHazards(cib, vm, clone),
     ...operationHazards(vm),
     ...fencingConstraintHazards(cib, vm),
+    ...bootOrderHazards(cib, vm),
   ];
   return [...new Map(hazards.map((hazard) => [hazard.next_step, hazard])).values()];
 }
@@ -140,6 +142,31 @@ export function operationHazards({ id: resource, operations }: ResourceSettings)
     .map(({ id, name, timeout = '120s', parameter_names }) => ({
       reason: `the operation ${id} sets ${parameter_names.join(', ')}: any parameter change restarts the primary`,
       next_step: `pcs resource op remove ${id}${name === 'monitor' ? '' : `; pcs resource op add ${resource} ${name} timeout=${timeout}`}`,
+    }));
+}
+
+/** Finds an entry of boot_after that can never be up before this VM. */
+function bootOrderHazards(cib: Element, { id }: ResourceSettings): Hazard[] {
+  const earlier = new Map(
+    vmResources(cib).map((vm) => {
+      const parsed = resourceNames.parse(vm.parameters.get('boot_after') ?? '');
+      return [vm.id, 'value' in parsed ? parsed.value : []];
+    }),
+  );
+  const own = earlier.get(id) ?? [];
+  const flawOf = (name: string): string | undefined => {
+    if (!earlier.has(name)) return 'is not a Kemari VM';
+    // The loop also visits the names that it adds.
+    const chain = new Set([name]);
+    for (const one of chain) for (const next of earlier.get(one) ?? []) chain.add(next);
+    return chain.has(id) ? `waits for ${id}` : undefined;
+  };
+  const usable = own.filter((name) => flawOf(name) === undefined);
+  return own
+    .filter((name) => !usable.includes(name))
+    .map((name) => ({
+      reason: `boot_after names ${name}, which ${flawOf(name) ?? ''}: the guest cannot boot`,
+      next_step: `correct the name, or run: pcs resource update ${id} boot_after=${usable.join(',')}`,
     }));
 }
 

@@ -65,6 +65,16 @@ export function paths(example: string, max: number): Kind<readonly string[]> {
   };
 }
 
+export const resourceNames: Kind<readonly string[]> = {
+  type: 'string',
+  noun: 'resource names',
+  parse(text) {
+    const value = text.split(/[;,\s]+/).filter((one) => one !== '');
+    const invalid = value.find((one) => !/^\w[\w.-]{0,63}$/.test(one));
+    return invalid === undefined ? { value } : refused('resource names such as "db ldap"', invalid);
+  },
+};
+
 export function oneOf<const T extends string>(...words: readonly T[]): Kind<T> {
   return {
     type: 'string',

@@ -12,6 +12,7 @@ import {
   optional,
   path,
   paths,
+  resourceNames,
   type Kind,
 } from './parameter-kinds.js';
 import { mebibytes, mebibytesPerSecond, microseconds, milliseconds, percent, whole } from './quantities.js';
@@ -268,6 +269,14 @@ check-config --allow-qemu-commandline FILE" to list the rejected arguments. If f
 boots from its disks. If false, the guest boots on the failed node when that node returns. If true, it boots on
 another node once the failed node is fenced. This requires shared storage.
 With a replicated NVRAM or TPM state file, the other node boots with the copy of its last complete sync.`,
+  }),
+  boot_after: parameter({
+    kind: resourceNames,
+    fallback: '',
+    short: 'VMs that must be up before this guest boots',
+    long: `Space-separated resource names of other Kemari VMs. Each cold boot of this guest waits until they are
+promoted. A VM with monitor_scripts is promoted only when its scripts succeed. The parameter has no effect on a running
+guest, its replica, a failover or a switchover.`,
   }),
   monitor_scripts: parameter({
     kind: paths('/etc/kemari/vm1-web /etc/kemari/vm1-db', 16),

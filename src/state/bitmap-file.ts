@@ -6,6 +6,8 @@ import { systemCodeOf } from '../common/error.js';
 import type { ResourcePaths } from '../common/paths.js';
 
 export const BITMAP_SUFFIX = '.marks';
+/** See disk-lineage.ts. */
+export const LINEAGE_SUFFIX = '.lineage';
 const MAGIC = 'KEMARIbm';
 const CONSISTENT_OFFSET = 12;
 const HAS_CONTENT_OFFSET = 14;
@@ -19,6 +21,10 @@ export const RESTORED = 'KEMARI restored ';
 
 export function bitmapPath({ state_dir }: ResourcePaths, disk: string): string {
   return join(state_dir, `${disk}${BITMAP_SUFFIX}`);
+}
+
+export function lineagePath({ state_dir }: ResourcePaths, disk: string): string {
+  return join(state_dir, `${disk}${LINEAGE_SUFFIX}`);
 }
 
 /** The target names of the files in the state directory that end in one of the suffixes. */
@@ -47,15 +53,22 @@ export async function hadContent(paths: ResourcePaths, disk: string): Promise<bo
   return header.startsWith(MAGIC) && header[HAS_CONTENT_OFFSET] === '\x01';
 }
 
+/** The upper half of the replica ID. The engine changes it if the disk was replaced or modified; see recognition.rs. */
+export async function lineageOf(paths: ResourcePaths, disk: string): Promise<string | undefined> {
+  return replicaIdOf(await readHeader(paths, disk))?.slice(0, 16);
+}
+
 /** Declares the disk inconsistent until a resync completes. */
 export async function markInvalidated(paths: ResourcePaths, disk: string): Promise<void> {
   await writeDurably(bitmapPath(paths, disk), INVALIDATED, 0o600);
+  await rm(lineagePath(paths, disk), { force: true });
 }
 
 /** Forces a full resync from the disk with `label`. The disk keeps its lineage, so that the other copies accept it. */
 export async function markRestored(paths: ResourcePaths, disk: string, label: string): Promise<void> {
   const id = replicaIdOf(await readHeader(paths, disk));
   const path = bitmapPath(paths, disk);
+  await rm(lineagePath(paths, disk), { force: true });
   await (id === undefined
     ? rm(path, { force: true })
     : writeDurably(path, `${RESTORED}${id}\n${label}`, 0o600));

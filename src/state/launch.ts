@@ -6,6 +6,7 @@ import { logLevels } from '../common/log-level.js';
 import { AgentError, messageOf, quote, systemCodeOf } from '../common/error.js';
 import type { ResourcePaths } from '../common/paths.js';
 import { storeSummary } from '../common/store-summary.js';
+import { LINEAGE_SUFFIX } from './bitmap-file.js';
 import { requireNoRestore } from './restore-marker.js';
 
 /** This node's copy of a replicated device store at start, and the generation in state.json at that time. */
@@ -64,12 +65,13 @@ export async function createRunDir(paths: ResourcePaths, launch: Launch, spec: E
   }
 }
 
-/** Deletes the dirty bitmaps of disks that are no longer replicated. Untracked writes would make them invalid. */
+/** Deletes the dirty bitmaps and lineages of disks that are no longer replicated. Untracked writes would make them invalid. */
 async function removeStaleBitmaps({ state_dir }: ResourcePaths, { machine }: EngineSpec): Promise<void> {
   const used = new Set(machine.disks.map(({ marks }) => marks));
   const files = await readdir(state_dir).catch(() => []);
   const old = files.filter((name) => name.endsWith('.marks') && !used.has(join(state_dir, name)));
-  await Promise.all(old.map((name) => rm(join(state_dir, name), { force: true })));
+  const lineages = old.map((name) => `${basename(name, '.marks')}${LINEAGE_SUFFIX}`);
+  await Promise.all([...old, ...lineages].map((name) => rm(join(state_dir, name), { force: true })));
 }
 
 /** @throws AgentError not-running: nothing was started here. */

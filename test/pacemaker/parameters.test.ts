@@ -15,6 +15,7 @@ test('missing and empty parameters use their defaults', () => {
     rdma: false,
     key: '/etc/kemari/sync.key',
     witness: [],
+    boot_after: [],
     sync_mode: 'adaptive',
     commit: 'pipelined',
     latency_budget: 5000,

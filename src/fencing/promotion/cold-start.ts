@@ -39,6 +39,9 @@ function whyBarred(evidence: NodeEvidence, resource: string): string | undefined
     return `${primary} runs the guest of ${resource}: demote it before you promote ${me}`;
   if (holder !== undefined)
     return `a cold start would discard the complete replica of ${resource} on ${holder}: promote ${holder}`;
+  const awaited = evidence.boot?.awaited_vm;
+  if (awaited !== undefined)
+    return `${resource} boots after ${awaited}, which is not up: see kemari status ${awaited}`;
   const restoring = restoringPeer(evidence);
   return restoring === undefined
     ? undefined
@@ -56,7 +59,7 @@ function whyOlder({ me, durable, peer_disks }: NodeEvidence, resource: string): 
   return undefined;
 }
 
-/** Names data on a peer that a boot here could overwrite, and that generations do not cover. */
+/** Names data that a boot here could lose, and that generations do not cover. */
 function whyDataMayBeLost(evidence: NodeEvidence, resource: string): string | undefined {
   const { me, durable, peer_disks, boot } = evidence;
   if (mayLackTheGuest(evidence)) {
@@ -64,6 +67,8 @@ function whyDataMayBeLost(evidence: NodeEvidence, resource: string): string | un
     const remedy = durable.sync === 'none' ? 'start it there first' : 'run kemari force-boot there';
     return `the local disks are blank, and ${others.join(' and ')} may have the guest's data: ${remedy}`;
   }
+  if (boot?.replaced_disk !== undefined)
+    return `${boot.replaced_disk} on ${me} was replaced or modified outside Kemari: see kemari status ${resource}`;
   if (boot?.is_uncompared) return `the disks of ${resource} have not been compared yet: see the log on ${me}`;
   if (boot && boot.rivals.length > 0)
     return `${boot.rivals.join(' and ')} may have data that ${me} lacks: see kemari status ${resource}`;

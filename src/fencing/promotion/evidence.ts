@@ -1,7 +1,7 @@
 import type { EngineStatus } from '../../engine/messages.js';
 import type { StoreEvidence } from './device-stores.js';
 
-/** The facts about the disks that generations do not cover. */
+/** The facts about a cold start that generations do not cover. */
 export interface BootEvidence {
   /** `kemari force-boot` has chosen this node, and the guest has not booted since. */
   readonly is_forced: boolean;
@@ -11,6 +11,10 @@ export interface BootEvidence {
   readonly rivals: readonly string[];
   /** The nodes with an unfinished resync or restore. Known only with boot_elsewhere. */
   readonly inconsistent: ReadonlySet<string>;
+  /** A replicated disk that was replaced or modified since this node last had the guest. */
+  readonly replaced_disk?: string | undefined;
+  /** A VM in boot_after that is not up. */
+  readonly awaited_vm?: string | undefined;
 }
 
 /** What a node knows about itself and its peers without reading the CIB. */

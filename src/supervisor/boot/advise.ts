@@ -1,8 +1,9 @@
-// Tells the operator what to do when Kemari cannot choose between the nodes' disks. Pure.
+// Tells the operator what to do when a guest does not boot, or a node keeps its disks. Pure.
 import { eraOf } from '../../common/era.js';
 import type { Candidate, CandidateDisk } from '../../config/candidate.js';
 import type { DurableState } from '../../state/durable-state.js';
 import { isNew } from '../../state/durable-transition.js';
+import type { BootEvidence } from '../../fencing/promotion/evidence.js';
 import { isNewer, mayHaveLostState } from '../../fencing/promotion/compare-states.js';
 import { formatTimestamp } from '../cluster/status-attribute.js';
 import type { Advice } from './attributes.js';
@@ -14,7 +15,8 @@ import {
   type FirstStartEvidence,
 } from './decide-first-start.js';
 
-export interface AdviceEvidence extends FirstStartEvidence {
+export interface AdviceEvidence
+  extends FirstStartEvidence, Pick<BootEvidence, 'replaced_disk' | 'awaited_vm'> {
   readonly resource: string;
   readonly durable: DurableState;
   /** This node offers a cold start. */
@@ -45,6 +47,12 @@ export function advise(evidence: AdviceEvidence): Advice | undefined {
     };
   }
   if (evidence.may_boot || evidence.is_inconsistent) return undefined;
+  const { awaited_vm } = evidence;
+  if (awaited_vm !== undefined)
+    return {
+      reason: `${resource} boots after ${awaited_vm}, which is not up`,
+      next_step: `kemari status ${awaited_vm}; or, to boot without it: pcs resource update ${resource} boot_after=`,
+    };
   return rivalsOf(evidence).length > 0 ? adviseChoice(evidence) : adviseOnState(evidence);
 }
 
@@ -76,7 +84,13 @@ function adviseChoice({ resource, me, peer_disks, candidates }: AdviceEvidence):
     : { reason: `the nodes have different data at the first start: ${listed}`, next_step: choose };
 }
 
-function adviseOnState({ resource, me, durable, peer_disks }: AdviceEvidence): Advice | undefined {
+function adviseOnState({
+  resource,
+  me,
+  durable,
+  peer_disks,
+  replaced_disk,
+}: AdviceEvidence): Advice | undefined {
   const peers = [...peer_disks];
   const lost = peers.find(([peer]) => mayHaveLostState(peer, me, durable, peer_disks))?.[0];
   if (lost !== undefined)
@@ -85,6 +99,11 @@ function adviseOnState({ resource, me, durable, peer_disks }: AdviceEvidence): A
       next_step: `on the node whose data you want to keep, run: kemari force-boot ${resource}`,
     };
   if (peers.some(([, one]) => one && isNewer(one, durable, me))) return undefined;
+  if (replaced_disk !== undefined)
+    return {
+      reason: `${replaced_disk} on ${me} was replaced or modified outside Kemari, so it may lack the guest's last writes`,
+      next_step: `put the previous disk back and run: pcs resource restart ${resource}-clone; or, to boot from this one, run on ${me}: kemari force-boot ${resource}`,
+    };
   const absent = peers.flatMap(([peer, one]) => (one ? [] : [peer])).join(' and ');
   if (absent === '') return undefined;
   return {

@@ -4,7 +4,7 @@ import type { GenerationRange } from '../../common/era.js';
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { Candidate } from '../../config/candidate.js';
-import type { EngineStatus } from '../../engine/messages.js';
+import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import {
   deletePrivateAttribute,
   queryAttribute,
@@ -12,6 +12,7 @@ import {
   setPrivateAttribute,
 } from '../../pacemaker/tools.js';
 import { inconsistencyAttribute, type NodeStates } from '../../state/attribute.js';
+import { findReplacedDisk, recordLineages } from '../../state/disk-lineage.js';
 import type { DurableState } from '../../state/durable-state.js';
 import { hasCandidate } from '../../state/durable-transition.js';
 import { isForced, readForcedBoot, writeForcedBoot, type ForcedBoot } from '../../state/forced-boot.js';
@@ -23,6 +24,7 @@ import type { EngineSession } from '../process/engine-session.js';
 import type { LocalEngineParts } from '../process/local-engine.js';
 import { advise } from './advise.js';
 import { adviceAttribute, candidateAttribute, forcedBootAttribute } from './attributes.js';
+import { BootOrder } from './boot-order.js';
 import {
   isDiscarded,
   isFirstStart,
@@ -36,11 +38,12 @@ import { LocalCandidate } from './local-candidate.js';
 
 /**
  * Collects and publishes the facts about the disks that generations do not cover: the candidates of a first start, a
- * forced boot and an unfinished restore. It tells the engine which primaries may overwrite the local disks.
+ * forced boot, an unfinished restore and a replaced disk. It tells the engine which primaries may overwrite the local disks.
  */
 export class BootWatch {
   readonly #parts: LocalEngineParts;
   readonly #local: LocalCandidate;
+  readonly #order: BootOrder;
   readonly #attributes: Readonly<Record<'candidate' | 'record' | 'advice', AttributeReconciler>>;
   /** Null until forced-boot.json has been read. */
   #record: ForcedBoot | undefined | null = null;
@@ -49,6 +52,8 @@ export class BootWatch {
   #records: readonly ForcedBoot[] = [];
   #inconsistent: ReadonlySet<string> = new Set();
   #accepted: GenerationRange | undefined;
+  #obstacles: Pick<BootEvidence, 'replaced_disk' | 'awaited_vm'> = {};
+  #areLineagesRecorded = false;
   #isCompared = false;
   #hasPermitted = false;
   #advice: { readonly text: string | null; readonly since: number } = { text: null, since: 0 };
@@ -57,6 +62,7 @@ export class BootWatch {
     const { launch, log, paths } = parts;
     this.#parts = parts;
     this.#local = new LocalCandidate(paths, log);
+    this.#order = new BootOrder(paths);
     const reconciler = (name: string) =>
       new AttributeReconciler(
         {
@@ -84,6 +90,7 @@ export class BootWatch {
       is_uncompared: isFirstStart(firstStart) && !this.#isCompared,
       rivals: rivalsOf(firstStart),
       inconsistent: this.#inconsistent,
+      ...this.#obstacles,
     };
   }
 
@@ -110,6 +117,7 @@ export class BootWatch {
       mayBootElsewhere ? queryAttributes(inconsistencyAttribute(resource)) : none,
     ]);
     if (this.#record === null) this.#setRecord(await readForcedBoot(paths));
+    this.#obstacles = await this.#findObstacles(durable, peers);
     this.#peers = peers;
     // This node's own attribute proves that the query worked.
     this.#isCompared = own !== undefined && (!hasDisks || candidates.has(me));
@@ -121,6 +129,24 @@ export class BootWatch {
     const isComparable = ([node, other]: [string, Candidate]) =>
       node !== me && needsDigests(own, other) && !(hasGuestRun && lacksDigests(other));
     if ([...candidates].some(isComparable)) this.#local.digest();
+  }
+
+  async #findObstacles({ generation }: DurableState, peers: NodeStates) {
+    const { launch, paths } = this.#parts;
+    if ([...peers.values()].some((one) => one?.role === 'primary' || one?.role === 'replica')) return {};
+    const hadGuest = launch.copies !== 'none' && generation > 0;
+    return {
+      replaced_disk: hadGuest ? await findReplacedDisk(paths) : undefined,
+      awaited_vm: await this.#order.awaited(),
+    };
+  }
+
+  /** The disks are the guest's while it runs here, and while its replica is complete. */
+  async #recordLineages({ state }: EngineStatus): Promise<void> {
+    const { launch, paths } = this.#parts;
+    const isCurrent = launch.copies !== 'none' && (runsGuest(state) || state === 'in-sync');
+    if (isCurrent && !this.#areLineagesRecorded) await recordLineages(paths);
+    this.#areLineagesRecorded = isCurrent;
   }
 
   /** Waits for the attribute, because the peers take a node state without a candidate as a node without data. */
@@ -152,8 +178,9 @@ export class BootWatch {
       const rejoin = this.#rejoin(durable);
       const facts = { may_boot: mayBoot, is_inconsistent: engine.half_copies, kept_from: rejoin.kept_from };
       const evidence = { ...this.#firstStart(durable), ...facts, resource: launch.resource, durable };
-      this.#advise(engine.state === 'empty' ? advise(evidence) : undefined);
+      this.#advise(engine.state === 'empty' ? advise({ ...evidence, ...this.#obstacles }) : undefined);
       await this.#accept(session, rejoin.accepted);
+      await this.#recordLineages(engine);
     } catch (error) {
       if (error !== stateStore.failure) log.warn(messageOf(error));
     }

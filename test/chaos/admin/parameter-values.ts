@@ -49,6 +49,8 @@ export const VALUES: Readonly<Record<ParameterName, Values>> = {
   allow_unfenced: { brief: ['true'] },
   allow_qemu_commandline: { lasting: ['true'] },
   boot_elsewhere: { brief: ['true'] },
+  // No such VM exists, so a later cold boot would wait.
+  boot_after: { brief: ['db'] },
   monitor_scripts: { lasting: ['/bin/true'], unusable: ['/etc/kemari/missing-check'] },
   host_scripts: { lasting: ['/bin/true'], unusable: ['/etc/kemari/missing-check'] },
   autoset_utilization_cpu: { lasting: ['false'] },

@@ -99,6 +99,19 @@ describe('the cold-start score', () => {
     });
   const clean = persistentState(5, 'n1', 'clean');
 
+  test('a replaced disk needs force-boot, which does not override boot_after', () => {
+    const older = peers('4:n1:outdated:secondary');
+    expect(score(clean, older, { replaced_disk: 'vda' })).toBeNull();
+    expect(score(clean, older, { replaced_disk: 'vda', is_forced: true })).toBe(10);
+    expect(score(clean, older, { awaited_vm: 'db', is_forced: true })).toBeNull();
+  });
+
+  test('neither holds a failover back', () => {
+    const engine = { role: 'secondary', state: 'in-sync' } as const;
+    const boot = { replaced_disk: 'vda', awaited_vm: 'db' };
+    expect(score(persistentState(5, 'n2', 'protected'), peers('-'), boot, { engine })).toBe(1000);
+  });
+
   test('the last owner boots without one node, if no other node knows better', () => {
     expect(score(clean, peers('4:n1:outdated:secondary', '-'))).toBe(910);
     expect(score(clean, peers('6:n3:outdated:secondary', '-'))).toBeNull();
