@@ -254,6 +254,12 @@ export const LONG_SUITES: readonly Suite[] = [
     vitest: [scenarios('admin')],
   },
   {
+    name: 'habits',
+    description: 'Host reboots in maintenance mode, the boot order of VMs, and moves to other storage',
+    packages: [...CLUSTER, ...QUORUM_DEVICE, 'qemu-utils'],
+    vitest: [scenarios('habits')],
+  },
+  {
     name: 'witness',
     description: 'A cluster with a witness: failover before the fencing ends, and kemari tune',
     packages: [...CLUSTER, ...QUORUM_DEVICE],
