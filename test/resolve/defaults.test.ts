@@ -24,9 +24,7 @@ test('only an imported virtio interface lacks the VLAN filter', async () => {
   const trunk = PLAIN.replace('</interface>', "<vlan trunk='yes'><tag id='20'/></vlan>$&");
   const [before, after] = [inVersion2(trunk), await imported(trunk)];
   expect(before.vm?.interfaces[0]?.properties).not.toHaveProperty('ctrl_vlan');
-  expect(visible(before)).toContain('vlan-filter');
   expect(after.vm?.interfaces[0]?.properties).toHaveProperty('ctrl_vlan', 'off');
-  expect(visible(after)).not.toContain('vlan-filter');
   const e1000 = await imported(trunk.replace("<model type='virtio'/>", "<model type='e1000'/>"));
   expect(e1000.vm?.interfaces[0]?.properties).not.toHaveProperty('ctrl_vlan');
 });

@@ -5,7 +5,7 @@ import type { Unplaced } from '../pci/layout.js';
 import type { Platform } from '../platform.js';
 import { MACVTAP_MODES, type Port } from '../port.js';
 import { matching, refuseDuplicates, requiredNumber } from '../values.js';
-import { NIC_MODELS, type NetworkInterface, type Properties } from '../vm.js';
+import { NIC_MODELS, type NetworkInterface } from '../vm.js';
 import { readOffloads } from './offloads.js';
 import { readPort } from './port.js';
 
@@ -98,17 +98,6 @@ function readModel(
   return { model: model ?? 'e1000', pci };
 }
 
-/** QEMU 7.2 empties the VLAN filter of a virtio interface when it loads a checkpoint. Without the filter, all VLANs pass. */
-function withoutVlanFilter(
-  element: ElementReader,
-  port: Port | undefined,
-  { hardwareVersion, isXen }: Platform,
-): Properties {
-  if (hardwareVersion >= 3) return { ctrl_vlan: 'off' };
-  if (!isXen && port?.vlan?.tagged.length) element.adapt('vlan-filter');
-  return {};
-}
-
 function readInterface(
   element: ElementReader,
   index: number,
@@ -125,7 +114,9 @@ function readInterface(
   const bridgeOption = platform.bridgeOptions[index] ?? 'NAME';
   const isMacvtap = element.attribute('type') === 'direct';
   const port = readPort(element, isMacvtap ? readMacvtap(element, bridgeOption) : undefined);
-  const properties = { ...offloads, ...(model === 'virtio' && withoutVlanFilter(element, port, platform)) };
+  // QEMU 7.2 empties the VLAN filter when it loads a checkpoint. The engine bypasses the filter of earlier hardware versions.
+  const hasNoVlanFilter = model === 'virtio' && platform.hardwareVersion >= 3;
+  const properties = { ...offloads, ...(hasNoVlanFilter && { ctrl_vlan: 'off' }) };
   return {
     pci,
     value: {

@@ -198,11 +198,6 @@ export const ADAPTED = {
     xml: '`<host>` and `<guest>` in the `<driver>` of an interface, in hardware version 1',
     effect: "ignored: the interface has QEMU's default offloads; to apply the settings, run kemari import",
   },
-  'vlan-filter': {
-    xml: 'A virtio interface with a VLAN trunk, before hardware version 3',
-    effect:
-      'on QEMU 7.2, the guest receives no tagged frames after a failover or a switchover; select hardware version 3',
-  },
   macvtap: {
     xml: "`<interface type='direct'>`",
     effect:

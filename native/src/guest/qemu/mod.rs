@@ -14,6 +14,7 @@ pub mod qmp;
 pub(super) mod spawn;
 mod test_restore;
 mod tpm;
+mod vlan_filter;
 
 pub use process::{Guest, StandbyQemu};
 pub use test_restore::QemuTestRestore;

@@ -8,6 +8,7 @@ use crate::disk::Disks;
 use crate::guest::error::{GuestError, call};
 use crate::guest::qemu::monitor::vnc;
 use crate::guest::qemu::tpm::Tpm;
+use crate::guest::qemu::vlan_filter;
 use crate::guest::{AfterSave, CapturedAt, Devices, RunControl};
 use crate::limits::QMP_TIMEOUT;
 
@@ -116,7 +117,8 @@ impl Devices for Guest {
         if let Some(nvram) = &self.nvram {
             nvram.restore()?;
         }
-        incoming.load(&mut self.monitor, device_state, &self.output)?;
+        let device_state = vlan_filter::bypass(&self.identity.version, device_state);
+        incoming.load(&mut self.monitor, &device_state, &self.output)?;
         Ok(self.vcpus.refresh(&mut self.monitor)?)
     }
 
