@@ -102,6 +102,12 @@ pub const NET_SOCKET_BYTES: usize = 4 << 20;
 pub const INTERFACES_MAX: usize = kemari_guest_clock::INTERFACES;
 /// Maximum number of tagged VLANs per NIC. A promotion writes announcements and queries for each.
 pub const TRUNK_VLANS_MAX: usize = 256;
+/// Interval in which the network watch looks for link events and for a dead `nft`. It limits the rate of inspections.
+pub const PORT_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+/// Delay after a failed inspection or repair of a port.
+pub const PORT_RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval of the inspections of an Open vSwitch port without a link event.
+pub const OPENVSWITCH_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Largest packet from the guest or the TAP device: a 64 KiB GSO packet plus headers ([`crate::interfaces`]).
 pub const PACKET_MAX_BYTES: usize = 65_600;
 /// Packets forwarded or released per event loop iteration.

@@ -178,6 +178,7 @@ fn run_with<G: HostedVm>(
     let listener = Listener::start(&spec, wake.clone())?;
     let (ports, _cleanup) =
         network::open(&spec.machine.interfaces, &spec.runtime_dir).map_err(EngineError::Network)?;
+    let watch = network::Watch::start(&ports).map_err(EngineError::Setup)?;
     let _preload = pin_preload(&mut spec);
     let definitions = read_definition(spec_path, &mut spec)?;
     let marks = marks(&spec).map_err(EngineError::Start)?;
@@ -196,6 +197,7 @@ fn run_with<G: HostedVm>(
 
     let status = first_status(&spec, id, &platform, guest.pid());
     let shared_status = SharedStatus::new(status, platform.alive.clone());
+    shared_status.include_network(watch.report());
     let path = spec.control_socket.clone();
     let respawner = Respawner::new(spec.supervisor.clone());
     let observer = respawner.clone();

@@ -52,6 +52,17 @@ const drive = v.variant('kind', [
 ]);
 export type Drive = v.InferOutput<typeof drive>;
 
+const portStatus = v.object({
+  device: v.string(),
+  /** `isolated`: the port is attached, but its bridge or one of its VLANs has no uplink. */
+  state: v.picklist(['up', 'isolated', 'down']),
+  reason: v.nullable(v.string()),
+  /** The time since the state changed or the port was attached again, and the number of such changes. */
+  unchanged_ms: count,
+  changes: count,
+});
+export type PortStatus = v.InferOutput<typeof portStatus>;
+
 export const engineStatus = v.object({
   engine_id: v.string(),
   engine_version: v.string(),
@@ -158,6 +169,8 @@ export const engineStatus = v.object({
   ),
   /** The current sizes and media. Absent if the guest has no drives, and for an engine of release 0.2.0. */
   drives: v.optional(v.array(drive)),
+  /** The guest's interfaces on this host, in their order. Absent for an engine of release 0.3.0. */
+  ports: v.optional(v.array(portStatus)),
   last_error: v.nullable(v.string()),
 });
 export type EngineStatus = v.InferOutput<typeof engineStatus>;

@@ -1,11 +1,12 @@
 //! The status snapshot that the data thread publishes.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::messages::Status;
 use crate::alive::{Alive, millis};
+use crate::network::Report;
 
 /// Later than any time, so that no wait results from it.
 const NO_CHECKPOINT: u64 = u64::MAX;
@@ -27,6 +28,7 @@ struct Shared {
     captured_ms: AtomicU64,
     /// How long the previous checkpoint waited for its ack.
     acked_after_ms: AtomicU64,
+    network: OnceLock<Report>,
 }
 
 impl SharedStatus {
@@ -39,10 +41,16 @@ impl SharedStatus {
             heard_ms: AtomicU64::new(0),
             captured_ms: AtomicU64::new(NO_CHECKPOINT),
             acked_after_ms: AtomicU64::new(0),
+            network: OnceLock::new(),
         };
         Self {
             shared: Arc::new(shared),
         }
+    }
+
+    /// Includes the results of the network watch in each snapshot.
+    pub fn include_network(&self, report: Report) {
+        self.shared.network.get_or_init(|| report);
     }
 
     /// Records a data thread heartbeat. This is cheap enough for every loop iteration.
@@ -104,7 +112,7 @@ impl SharedStatus {
         self.beat();
     }
 
-    /// The status with `data_thread_idle_ms`, `disks_wait_ms`, `disks_unreadable`, `ack_wait_ms` and `peer.silence_ms` as of now.
+    /// The status with `data_thread_idle_ms`, `disks_wait_ms`, `disks_unreadable`, `ack_wait_ms`, `ports` and `peer.silence_ms` as of now.
     pub fn snapshot(&self) -> Status {
         let mut status = self.lock().clone();
         status.data_thread_idle_ms = self.shared.alive.idle_ms();
@@ -120,6 +128,9 @@ impl SharedStatus {
         status.ack_wait_ms = in_flight_ms.max(self.shared.acked_after_ms.load(Ordering::Relaxed));
         status.disks_wait_ms = status.disks_wait_ms.max(waited_ms);
         status.disks_unreadable = self.shared.alive.is_unreadable();
+        if let Some(report) = self.shared.network.get() {
+            status.ports = report.ports();
+        }
         status
     }
 

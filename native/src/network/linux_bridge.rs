@@ -2,8 +2,7 @@
 
 use std::io;
 
-use serde_json::Value;
-
+use super::links::{Link, Links};
 use super::tool::{self, explain};
 use crate::spec::{PortSettings, Vlan};
 use crate::sys::interface::Tap;
@@ -12,7 +11,10 @@ pub(super) fn attach(tap: &Tap, bridge: &str, settings: &PortSettings) -> io::Re
     let name = tap.name();
     tap.join_bridge(bridge)?;
     if let Some(vlan) = &settings.vlan {
-        let commands = vlan_commands(name, vlan, default_vlan(bridge)?);
+        let links = Links::read()?;
+        let bridge = links.find(bridge).ok_or(io::ErrorKind::NotFound)?;
+        require_filtering(bridge, settings)?;
+        let commands = vlan_commands(name, vlan, bridge.default_vlan());
         tool::run_with_input("bridge -batch -", &commands)
             .map_err(explain(format!("failed to set the VLANs of {name}")))?;
     }
@@ -23,17 +25,31 @@ pub(super) fn attach(tap: &Tap, bridge: &str, settings: &PortSettings) -> io::Re
     Ok(())
 }
 
-/// The VLAN that the bridge gives each new port. A bridge without VLAN filtering would accept the settings and ignore them.
-fn default_vlan(bridge: &str) -> io::Result<Option<u64>> {
-    let text = tool::run(&format!("ip -json -details link show dev {bridge}"))?;
-    let links: Value = serde_json::from_str(&text)?;
-    let details = &links[0]["linkinfo"]["info_data"];
-    if details["vlan_filtering"] != 1 {
-        return Err(io::Error::other(format!(
-            "{bridge} ignores VLANs; run: ip link set {bridge} type bridge vlan_filtering 1"
-        )));
+pub(super) fn detach(name: &str) -> io::Result<()> {
+    tool::run(&format!("ip link set dev {name} nomaster"))
+        .map(drop)
+        .map_err(explain(format!("failed to remove {name} from its bridge")))
+}
+
+/// A bridge without VLAN filtering would accept the port's VLANs and ignore them. Turning it on could disconnect the host.
+pub(super) fn require_filtering(bridge: &Link, settings: &PortSettings) -> io::Result<()> {
+    if settings.vlan.is_none() || bridge.filters_vlans() {
+        return Ok(());
     }
-    Ok(details["vlan_default_pvid"].as_u64().filter(|&id| id != 0))
+    let name = &bridge.ifname;
+    Err(io::Error::other(format!(
+        "{name} ignores VLANs; run: ip link set {name} type bridge vlan_filtering 1"
+    )))
+}
+
+/// Whether the port is up and has its isolation and its VLANs. The operator may have added further VLANs.
+pub(super) fn has_settings(links: &Links, port: &Link, settings: &PortSettings) -> bool {
+    let has_vlans = settings.vlan.as_ref().is_none_or(|vlan| {
+        let native = links.vlans_of(port).iter().find(|range| range.is_native());
+        native.map(|range| *range.ids().start()) == vlan.native
+            && vlan.tagged.iter().all(|&id| links.carries(port, id))
+    });
+    port.has_flag("UP") && has_vlans && (!settings.isolated || port.port()["isolated"] == true)
 }
 
 fn vlan_commands(name: &str, vlan: &Vlan, default: Option<u64>) -> String {

@@ -1,15 +1,18 @@
 //! Connects the guest's interfaces to the host's network, with iproute2, ovs-vsctl and nftables.
 //!
 //! ```text
-//! create the device, down ─► filter ─► bridge, VLANs, isolation ─► rate limits ─► up ─► standby ◄─► active
+//! create the device, down ─► filter, rate limits ─► bridge, VLANs, isolation ─► up ─► standby ◄─► active
 //! ```
 //!
 //! No frame passes before all settings are in place, because the device is down until then. The engine sets its ports up at
 //! startup in either role, so a promotion does not wait for a tool. A port is active while the guest runs on this node.
+//! A [`Watch`] repeats these steps when the host's network loses a port or its settings.
 
 mod announcement;
+mod attachment;
 mod cleanup;
 mod filter;
+mod links;
 mod linux_bridge;
 mod macvtap;
 mod nftables;
@@ -17,6 +20,8 @@ mod openvswitch;
 mod port;
 mod rate_limit;
 mod tool;
+mod uplink;
+mod watch;
 
 use std::io;
 use std::path::Path;
@@ -24,6 +29,7 @@ use std::path::Path;
 pub use self::cleanup::Cleanup;
 pub use self::openvswitch::flush_fdb as flush_openvswitch_fdb;
 pub use self::port::Port;
+pub use self::watch::{PortState, PortStatus, Report, Watch};
 use crate::interfaces::Interfaces;
 use crate::spec::Interface;
 

@@ -98,6 +98,10 @@ impl Session {
         Ok(Self { child, output })
     }
 
+    pub(super) fn has_ended(&mut self) -> bool {
+        matches!(self.child.try_wait(), Ok(Some(_)))
+    }
+
     fn run(&mut self, command: &str) -> io::Result<()> {
         if let Some(input) = &mut self.child.stdin {
             // If nft has ended, its output says why.
@@ -120,7 +124,7 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        // Neither call can fail for a child that has not been waited for.
+        // Both calls succeed, also for a child that has ended.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

@@ -1,22 +1,19 @@
 //! Ports of an Open vSwitch bridge. See ovs-vsctl(8) and ovs-vswitchd.conf.db(5).
 
-use std::cell::RefCell;
 use std::io;
 use std::thread::{self, JoinHandle};
 
-use super::cleanup::Cleanup;
+use super::links::{Link, Links};
 use super::tool::{self, explain};
+use super::uplink::{self, Reach};
 use crate::spec::{Interface, OpenVswitch, Vlan};
 
 /// Without a timeout, ovs-vsctl waits for a stopped daemon forever.
 const VSCTL: &str = "ovs-vsctl --timeout=10";
+/// A query needs only the database. The engine's exit waits for it.
+const QUERY: &str = "ovs-vsctl --timeout=2";
 
-pub(super) fn attach(
-    interface: &Interface,
-    bridge: &str,
-    ids: &OpenVswitch,
-    cleanup: &mut Cleanup,
-) -> io::Result<()> {
+pub(super) fn attach(interface: &Interface, bridge: &str, ids: &OpenVswitch) -> io::Result<()> {
     let (name, settings) = (&interface.tap, &interface.port);
     let step = || explain(format!("cannot add {name} to Open vSwitch bridge {bridge}"));
     let parent = parent_of(bridge).map_err(step())?;
@@ -35,9 +32,6 @@ pub(super) fn attach(
             );
         }
     }
-    cleanup.add(&format!(
-        "ovs-vsctl --timeout=2 --no-wait --if-exists del-port {name}"
-    ))?;
     let vlan = settings
         .vlan
         .as_ref()
@@ -58,6 +52,75 @@ pub(super) fn attach(
         "[]" => Ok(()),
         _ => Err(step()(io::Error::other(problem))),
     }
+}
+
+/// The command that removes a port.
+pub(super) fn removal(name: &str) -> String {
+    format!("ovs-vsctl --timeout=2 --no-wait --if-exists del-port {name}")
+}
+
+/// The interfaces that a bridge connects.
+#[derive(Debug, Default)]
+pub(super) struct Members {
+    /// The interfaces of the bridge itself.
+    pub own: Vec<String>,
+    /// The kernel's devices in its parent, and in the bridges that patch ports lead to. A bond contributes its members.
+    devices: Vec<String>,
+    /// A tunnel or a DPDK port exists. Its state is unknown.
+    has_other_uplink: bool,
+}
+
+impl Members {
+    pub(super) fn reach(&self, links: &Links, bridge: &str) -> Reach {
+        let ports: Vec<&Link> = self
+            .devices
+            .iter()
+            .filter_map(|name| links.find(name))
+            .collect();
+        match uplink::of_ports(links, bridge, &ports) {
+            Reach::Isolated(_) if self.has_other_uplink => Reach::Up,
+            reach => reach,
+        }
+    }
+}
+
+/// Returns `None` if the bridge does not exist.
+pub(super) fn members(bridge: &str) -> io::Result<Option<Members>> {
+    let list = |command: &str| {
+        let text = tool::run(&format!("{QUERY} {command}"))?;
+        io::Result::Ok(text.lines().map(str::to_owned).collect::<Vec<_>>())
+    };
+    if !list("list-br")?.iter().any(|name| name == bridge) {
+        return Ok(None);
+    }
+    let mut members = Members {
+        own: list(&format!("list-ifaces {bridge}"))?,
+        ..Members::default()
+    };
+    let table = list("--format=csv --data=bare --no-headings --columns=name,type list Interface")?;
+    let mut bridges = list(&format!("br-to-parent {bridge}"))?;
+    let mut visited = 0;
+    while let Some(next) = bridges.get(visited) {
+        visited += 1;
+        for name in list(&format!("list-ifaces {next}"))? {
+            let mut rows = table.iter().filter_map(|row| row.split_once(','));
+            match rows.find(|row| row.0 == name).map_or("", |row| row.1) {
+                "" | "system" => members.devices.push(name),
+                "patch" => {
+                    // A patch port without a peer leads nowhere.
+                    let far =
+                        list(&format!("get Interface {name} options:peer")).and_then(|peer| {
+                            list(&format!("iface-to-br {}", peer.concat().trim_matches('"')))
+                        });
+                    let far = far.unwrap_or_default().pop();
+                    bridges.extend(far.filter(|far| !bridges.contains(far)));
+                }
+                "internal" | "tap" => {}
+                _ => members.has_other_uplink = true,
+            }
+        }
+    }
+    Ok(Some(members))
 }
 
 /// A bridge for one VLAN is only a port of its parent. Any other bridge is its own parent.
@@ -99,7 +162,7 @@ pub fn flush_fdb(bridge: &str) -> io::Result<()> {
 pub(super) struct Binding {
     claim: String,
     release: String,
-    last: RefCell<Option<JoinHandle<()>>>,
+    last: Option<JoinHandle<()>>,
 }
 
 impl Binding {
@@ -113,12 +176,12 @@ impl Binding {
                 "{VSCTL} set Interface {name} external_ids:iface-id=\"{id}\" external_ids:iface-status=active"
             ),
             release: format!("{VSCTL} remove Interface {name} external_ids iface-id iface-status"),
-            last: RefCell::new(None),
+            last: None,
         })
     }
 
     /// Does not wait for the database. The changes take effect in order.
-    pub(super) fn set(&self, is_active: bool) {
+    pub(super) fn set(&mut self, is_active: bool) {
         let command = if is_active {
             &self.claim
         } else {
@@ -126,7 +189,7 @@ impl Binding {
         }
         .clone();
         match run_in_background(move || tool::run(&command), self.last.take()) {
-            Ok(thread) => *self.last.borrow_mut() = Some(thread),
+            Ok(thread) => self.last = Some(thread),
             Err(error) => tracing::warn!(%error, "failed to start ovs-vsctl"),
         }
     }

@@ -2,9 +2,9 @@
 //!
 //! Source: Linux Documentation/networking/tuntap.rst, netdevice(7), `include/uapi/linux/if_bridge.h`.
 
-use std::cell::Cell;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use libc::{IFF_NO_PI, IFF_TAP, IFF_UP, IFF_VNET_HDR, ifreq};
 use linux_raw_sys::ioctl::{
@@ -18,7 +18,7 @@ use rustix::net::{AddressFamily, SocketFlags, SocketType};
 
 const NAME_BYTES: usize = IFNAMSIZ as usize;
 /// The largest MTU that Linux accepts for a TAP device.
-const MTU_MAX: i32 = 65_521;
+pub const MTU_MAX: u32 = 65_521;
 /// Size of the `virtio_net_hdr` with which `IFF_VNET_HDR` prefixes each frame.
 const VNET_HEADER_BYTES: i32 = 10;
 /// From `linux/sockios.h`. `linux-raw-sys` lacks it.
@@ -64,7 +64,7 @@ impl Request {
 pub struct Tap {
     device: OwnedFd,
     name: String,
-    offloads: Cell<u32>,
+    offloads: AtomicU32,
 }
 
 impl Tap {
@@ -86,9 +86,8 @@ impl Tap {
         let control = control_socket()?;
         // A missing bridge is reported when the device joins it.
         let inherited = bridge.and_then(|bridge| mtu_of(&control, bridge).ok());
-        if let Some(mtu) = mtu.map(i32::from).or(inherited) {
-            set_mtu(&control, name, mtu.min(MTU_MAX))
-                .map_err(explain(format!("failed to set the MTU of {name} to {mtu}")))?;
+        if let Some(mtu) = mtu.map(u32::from).or(inherited) {
+            tap.set_mtu(mtu)?;
         }
         raise_address(&control, name)
             .map_err(explain(format!("failed to set the MAC address of {name}")))?;
@@ -133,7 +132,7 @@ impl Tap {
         Ok(Self {
             device,
             name: name.to_owned(),
-            offloads: Cell::new(0),
+            offloads: AtomicU32::new(0),
         })
     }
 
@@ -146,6 +145,16 @@ impl Tap {
         add_to_bridge(&control_socket()?, name, bridge).map_err(explain(format!(
             "cannot add {name} to the bridge {bridge} (does the bridge exist?)"
         )))
+    }
+
+    /// Sets the MTU, up to [`MTU_MAX`].
+    ///
+    /// # Errors
+    /// An error that names the device.
+    pub fn set_mtu(&self, mtu: u32) -> io::Result<()> {
+        let name = &self.name;
+        set_mtu(&control_socket()?, name, mtu.min(MTU_MAX))
+            .map_err(explain(format!("failed to set the MTU of {name} to {mtu}")))
     }
 
     /// Brings the device up or down.
@@ -168,7 +177,7 @@ impl Tap {
     /// # Errors
     /// The error from `TUNSETOFFLOAD` if the kernel does not support a flag.
     pub fn set_offloads(&self, offloads: u32) -> io::Result<()> {
-        if self.offloads.replace(offloads) != offloads {
+        if self.offloads.swap(offloads, Ordering::Relaxed) != offloads {
             let value = usize::try_from(offloads).map_err(io::Error::other)?;
             // SAFETY: this opcode takes a number, not a pointer.
             unsafe {
@@ -221,15 +230,15 @@ fn control_socket() -> io::Result<OwnedFd> {
     )?)
 }
 
-fn mtu_of(control: &OwnedFd, name: &str) -> io::Result<i32> {
+fn mtu_of(control: &OwnedFd, name: &str) -> io::Result<u32> {
     let mut request = Request::named(name)?;
     request.call::<SIOCGIFMTU>(control)?;
-    Ok(request.value)
+    Ok(request.value.cast_unsigned())
 }
 
-fn set_mtu(control: &OwnedFd, name: &str, mtu: i32) -> io::Result<()> {
+fn set_mtu(control: &OwnedFd, name: &str, mtu: u32) -> io::Result<()> {
     let mut request = Request::named(name)?;
-    request.value = mtu;
+    request.value = mtu.cast_signed();
     request.call::<SIOCSIFMTU>(control)
 }
 

@@ -9,6 +9,7 @@ pub mod durable_file;
 pub mod file_lock;
 pub mod interface;
 pub mod kvm;
+pub mod link_events;
 mod macvtap;
 pub mod memory;
 pub mod memory_lock;

@@ -6,6 +6,7 @@ use uuid::Uuid;
 use super::compare::{CompareStatus, FollowerState};
 use crate::checkpoint::{EncodingName, Tuning};
 use crate::guest::Suspend;
+use crate::network::PortStatus;
 use crate::spec::Drive;
 
 /// The engine's replication role.
@@ -373,6 +374,9 @@ pub struct Status {
     /// The disks and CD-ROM drives that have a target name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub drives: Vec<Drive>,
+    /// The guest's interfaces on this host, in their order. Computed when the status is read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ports: Vec<PortStatus>,
     /// The most recent error. It is cleared when replication or a failing disk recovers.
     pub last_error: Option<String>,
 }
@@ -438,6 +442,7 @@ impl Status {
             crash: None,
             totals: Totals::default(),
             drives: Vec::new(),
+            ports: Vec::new(),
             last_error: None,
         }
     }

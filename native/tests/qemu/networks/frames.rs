@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use std::process::Command;
 
 use kemari_engine::interfaces::Interfaces;
-use kemari_engine::network::{self, Cleanup, Port};
+use kemari_engine::network::{self, Cleanup, Port, Watch};
 use kemari_engine::sys::interface::Tap;
 use serde_json::{Value, json};
 
@@ -74,6 +74,10 @@ impl TestPort {
 
     pub fn port(&self) -> &Port {
         self.ports.first()
+    }
+
+    pub fn watch(&self) -> Watch {
+        Watch::start(&self.ports).expect("start the watch")
     }
 
     pub fn send(&self, frame: &[u8]) {

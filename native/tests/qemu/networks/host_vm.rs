@@ -1,11 +1,13 @@
 //! VLANs on a Linux bridge, and the kernel datapath of Open vSwitch. The suite `networks-host-vm` runs these tests.
 
+use kemari_engine::network::PortState;
 use serde_json::json;
 
 use super::failover::{add_bridges, add_uplinks};
 use super::frames::{GUEST, PEER, STRANGER, TestPort, plain, run};
 use super::openvswitch::{self, Switch};
 use super::ports::{assert_limited, limit};
+use super::repair::{add_cable, await_port};
 use super::trunk;
 use crate::common::{Lab, in_guest_lab, ip, kvm, skip};
 
@@ -24,6 +26,54 @@ fn bridge_ports_have_their_vlans() {
         trunk::check_modes(lab, "br0", &json!({}));
         ip("link set br0 type bridge vlan_default_pvid 40");
         trunk::check_modes(lab, "br0", &json!({}));
+    });
+}
+
+#[test]
+fn port_regains_its_vlans_and_reports_those_of_the_bridge() {
+    in_host_vm(|lab| {
+        ip("link set br0 type bridge vlan_filtering 1");
+        add_cable("uplink", "switch");
+        let trunk = json!({"vlan": {"tagged": [30], "native": 20}});
+        let guest = TestPort::open(lab, "guest", Some("br0"), &trunk);
+        let (watch, vlans) = (guest.watch(), run("bridge vlan show dev guest"));
+        ip("link del br0");
+        ip("link add br0 up type bridge");
+        let advice = "br0 ignores VLANs; run: ip link set br0 type bridge vlan_filtering 1";
+        await_port(&watch, PortState::Down, advice);
+        ip("link set br0 type bridge vlan_filtering 1");
+        ip("link set uplink master br0");
+        run("bridge vlan add dev uplink vid 20");
+        await_port(&watch, PortState::Isolated, "VLAN 30 of br0 has no uplink");
+        run("bridge vlan del dev guest vid 30");
+        run("bridge vlan add dev uplink vid 21-30");
+        await_port(&watch, PortState::Up, "");
+        assert_eq!(run("bridge vlan show dev guest"), vlans);
+        ip("link set br0 type bridge vlan_filtering 0");
+        await_port(&watch, PortState::Down, advice);
+    });
+}
+
+#[test]
+fn port_follows_a_vlan_device_and_a_bond_to_the_cables() {
+    in_host_vm(|lab| {
+        run("modprobe bonding max_bonds=0");
+        ip("link add bond0 type bond mode active-backup");
+        for number in [0, 1] {
+            add_cable(&format!("eth{number}"), &format!("switch{number}"));
+            ip(&format!("link set eth{number} down"));
+            ip(&format!("link set eth{number} master bond0"));
+        }
+        ip("link set bond0 up");
+        ip("link add link bond0 name v20 up master br0 type vlan id 20");
+        let guest = TestPort::open(lab, "guest", Some("br0"), &json!({}));
+        let watch = guest.watch();
+        await_port(&watch, PortState::Up, "");
+        ip("link set switch0 down");
+        ip("link set switch1 down");
+        await_port(&watch, PortState::Down, "eth1 has no carrier");
+        ip("link set switch0 up");
+        await_port(&watch, PortState::Up, "");
     });
 }
 
@@ -64,6 +114,6 @@ fn bridge_trunk_survives_a_failover_on_every_vlan() {
         ip("addr add 10.77.30.254/24 dev v30");
         ip("addr add fd00:30::1/64 dev v30 nodad");
         let port = json!({"vlan": {"tagged": [30], "native": 20}});
-        trunk::check_failover(lab, ["br1", "br2"], &port);
+        trunk::check_failover(lab, ["br1", "br2"], &port, trunk::e1000);
     });
 }

@@ -7,4 +7,5 @@ mod frames;
 mod host_vm;
 mod openvswitch;
 mod ports;
+mod repair;
 mod trunk;

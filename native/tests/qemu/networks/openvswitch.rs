@@ -167,15 +167,31 @@ fn missing_bridge_and_a_filter_that_would_be_bypassed_are_refused() {
 
 #[test]
 fn trunk_survives_a_failover_on_every_vlan() {
-    check_failover(20, &json!({"tagged": [30], "native": 20}));
+    check_failover(20, &json!({"tagged": [30], "native": 20}), trunk::e1000);
 }
 
 #[test]
 fn vlan_that_only_the_guest_knows_survives_a_failover() {
-    check_failover(0, &Value::Null);
+    check_failover(0, &Value::Null, trunk::e1000);
 }
 
-fn check_failover(native: u16, vlan: &Value) {
+/// The device state has another layout in each case. QEMU 7.2 would empty the VLAN filter.
+#[test]
+fn vlan_survives_a_failover_on_each_kind_of_virtio() {
+    check_failover(0, &Value::Null, |_| ());
+    check_failover(0, &Value::Null, |machine| {
+        machine["type"] = json!("pc-i440fx-6.2");
+    });
+    check_failover(0, &Value::Null, |machine| {
+        machine["type"] = json!("pc-q35-7.2");
+        machine["devices"] =
+            json!([{"driver": "pcie-root-port", "properties": {"id": "pci.1", "chassis": "1"}}]);
+        let interface = &mut machine["interfaces"][0];
+        (interface["virtio"], interface["properties"]) = (json!("modern"), json!({"bus": "pci.1"}));
+    });
+}
+
+fn check_failover(native: u16, vlan: &Value, hardware: fn(&mut Value)) {
     in_guest_lab(|lab| {
         let switch = Switch::start("netdev");
         switch.add_bridge("upstream");
@@ -200,6 +216,7 @@ fn check_failover(native: u16, vlan: &Value) {
             lab,
             ["ovs1", "ovs2"],
             &json!({"openvswitch": {}, "vlan": vlan}),
+            hardware,
         );
     });
 }

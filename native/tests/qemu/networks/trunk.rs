@@ -104,9 +104,14 @@ fn assert_echoes(stream: &TcpStream, text: &str) {
     assert_eq!(answer.trim_end(), text);
 }
 
+/// Unlike virtio, this model cannot ask the guest to announce itself.
+pub fn e1000(machine: &mut Value) {
+    machine["interfaces"][0]["model"] = json!("e1000");
+}
+
 /// Fails a guest over from `bridges[0]` to `bridges[1]`, which an upstream switch connects. The client must have
 /// 10.77.3.254 on the native VLAN of `port`, and 10.77.30.254 and `fd00:30::1` on VLAN 30.
-pub fn check_failover(lab: &Lab, bridges: [&str; 2], port: &Value) {
+pub fn check_failover(lab: &Lab, bridges: [&str; 2], port: &Value, hardware: fn(&mut Value)) {
     /// The record "mode is exclude" for the solicited-node group of the guest. It appears only in an answer to a query.
     const RECORD: [u8; 20] = [
         2, 0, 0, 0, 0xff, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0xff, 0, 0, 0x10,
@@ -114,9 +119,8 @@ pub fn check_failover(lab: &Lab, bridges: [&str; 2], port: &Value) {
     let specs = [1, 2].map(|node| {
         let mut spec = pc_spec(lab, node);
         add_to_cmdline(&mut spec, "kemari.shell=1 kemari.modules=8021q");
+        hardware(&mut spec["machine"]);
         let interface = &mut spec["machine"]["interfaces"][0];
-        // Unlike virtio, this model cannot ask the guest to announce itself.
-        interface["model"] = json!("e1000");
         (interface["bridge"], interface["port"]) =
             (json!(bridges[usize::from(node) - 1]), port.clone());
         spec

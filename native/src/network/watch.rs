@@ -1,0 +1,235 @@
+//! Repairs the ports after a change of the host's network, and reports whether each one reaches an uplink.
+//!
+//! A thread inspects the ports when the kernel reports a change of any link. It runs no tool while nothing changes, except for
+//! Open vSwitch, whose database sends no such report.
+
+use std::io;
+use std::os::fd::AsFd;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use serde::{Deserialize, Serialize};
+
+use super::attachment::{Attachment, Finding};
+use super::links::Links;
+use super::port::Port;
+use super::uplink::Reach;
+use crate::alive::millis;
+use crate::interfaces::Interfaces;
+use crate::limits::{OPENVSWITCH_CHECK_INTERVAL, PORT_CHECK_INTERVAL, PORT_RETRY_INTERVAL};
+use crate::sys::link_events::LinkEvents;
+use crate::wake::Wake;
+
+/// Whether a port connects the guest to anything beyond this host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum PortState {
+    /// An uplink works.
+    Up,
+    /// The port is attached, but its bridge or one of its VLANs has no uplink.
+    Isolated,
+    /// The port is not attached, or no uplink works.
+    Down,
+}
+
+/// The status of one guest interface on this host.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PortStatus {
+    /// The name of the TAP or macvtap device.
+    pub device: String,
+    /// The result of the last inspection.
+    pub state: PortState,
+    /// Why the port is not up.
+    pub reason: Option<String>,
+    /// Milliseconds since the state changed or the port was attached again.
+    pub unchanged_ms: u64,
+    /// How often that has happened.
+    pub changes: u64,
+}
+
+/// The latest status of each port, with the time of its last change. Clones share it.
+#[derive(Debug, Clone, Default)]
+pub struct Report(Arc<Mutex<Vec<(PortStatus, Instant)>>>);
+
+impl Report {
+    /// One entry for each interface. Empty until the first inspection has succeeded.
+    pub fn ports(&self) -> Vec<PortStatus> {
+        let ports = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let dated = |(status, changed_at): &(PortStatus, Instant)| PortStatus {
+            unchanged_ms: millis(changed_at.elapsed()),
+            ..status.clone()
+        };
+        ports.iter().map(dated).collect()
+    }
+
+    /// Call this in the order of the interfaces.
+    fn record(&self, number: usize, device: &str, reach: Reach, is_reconnected: bool) {
+        let (state, reason) = match reach {
+            Reach::Up => (PortState::Up, None),
+            Reach::Isolated(reason) => (PortState::Isolated, Some(reason)),
+            Reach::Down(reason) => (PortState::Down, Some(reason)),
+        };
+        let mut ports = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some((status, changed_at)) = ports.get_mut(number) else {
+            let (device, unchanged_ms, changes) = (device.to_owned(), 0, 0);
+            let status = PortStatus {
+                device,
+                state,
+                reason,
+                unchanged_ms,
+                changes,
+            };
+            return ports.push((status, Instant::now()));
+        };
+        if status.state != state || is_reconnected {
+            tracing::info!(
+                device,
+                ?state,
+                reason,
+                is_reconnected,
+                "a network port has changed"
+            );
+            (status.changes, *changed_at) = (status.changes + 1, Instant::now());
+        }
+        (status.state, status.reason) = (state, reason);
+    }
+}
+
+/// Stops its thread when it is dropped. Drop it before the [`Cleanup`](super::Cleanup), or it would undo that.
+#[derive(Debug)]
+pub struct Watch {
+    report: Report,
+    stop: Wake,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Watch {
+    /// Starts the thread.
+    ///
+    /// # Errors
+    /// If the thread or a file descriptor cannot be created.
+    pub fn start(ports: &Interfaces<Port>) -> io::Result<Self> {
+        let (report, stop) = (Report::default(), Wake::new()?);
+        let inspector = Inspector {
+            ports: ports.iter().map(Port::attachment).collect(),
+            events: LinkEvents::subscribe()?,
+            report: report.clone(),
+            stop: stop.clone(),
+        };
+        let builder = thread::Builder::new().name("network".to_owned());
+        let thread = Some(builder.spawn(move || inspector.run())?);
+        Ok(Self {
+            report,
+            stop,
+            thread,
+        })
+    }
+
+    /// The results.
+    pub fn report(&self) -> Report {
+        self.report.clone()
+    }
+}
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        self.stop.signal();
+        let _ = self.thread.take().map(JoinHandle::join);
+    }
+}
+
+struct Inspector {
+    ports: Vec<Arc<Attachment>>,
+    events: LinkEvents,
+    report: Report,
+    stop: Wake,
+}
+
+impl Inspector {
+    fn run(&self) {
+        let has_openvswitch =
+            (self.ports.iter()).any(|port| port.interface.port.openvswitch.is_some());
+        let (mut inspected_at, mut is_due, mut has_failed) = (Instant::now(), true, false);
+        loop {
+            if is_due {
+                inspected_at = Instant::now();
+                let outcome = self.inspect_all();
+                if let (Err(error), false) = (&outcome, has_failed) {
+                    tracing::warn!(%error, "failed to inspect or repair a network port; retrying");
+                }
+                has_failed = outcome.is_err();
+            }
+            // A failed repair causes events, so they must not shorten this wait.
+            if self.is_stopped_within(if has_failed {
+                PORT_RETRY_INTERVAL
+            } else {
+                PORT_CHECK_INTERVAL
+            }) {
+                return;
+            }
+            is_due = self.events.take()
+                || has_failed
+                || self.ports.iter().any(|port| port.has_lost_rules())
+                || (has_openvswitch && inspected_at.elapsed() >= OPENVSWITCH_CHECK_INTERVAL);
+        }
+    }
+
+    fn is_stopped_within(&self, time: Duration) -> bool {
+        let timeout = Timespec::try_from(time).unwrap_or_default();
+        let mut polled = [PollFd::from_borrowed_fd(self.stop.as_fd(), PollFlags::IN)];
+        poll(&mut polled, Some(&timeout)).is_ok_and(|ready| ready > 0)
+    }
+
+    /// A port that cannot be inspected keeps its status. One that cannot be repaired is down.
+    fn inspect_all(&self) -> io::Result<()> {
+        let links = Links::read()?;
+        let mut outcome = Ok(());
+        for (number, port) in self.ports.iter().enumerate() {
+            let finding = match port.inspect(&links) {
+                Ok(finding) => finding,
+                // The report must not have a gap.
+                Err(error) if number >= self.report.ports().len() => return Err(error),
+                Err(error) => {
+                    outcome = Err(error);
+                    continue;
+                }
+            };
+            let is_detached = matches!(finding, Finding::Detached);
+            let repaired = repair(port, &links, finding);
+            let is_reconnected = is_detached && repaired.is_ok();
+            let reach = repaired.unwrap_or_else(|error| {
+                let reach = Reach::Down(error.to_string());
+                outcome = Err(error);
+                reach
+            });
+            self.report
+                .record(number, port.tap.name(), reach, is_reconnected);
+        }
+        outcome
+    }
+}
+
+fn repair(port: &Attachment, links: &Links, finding: Finding) -> io::Result<Reach> {
+    let name = port.tap.name();
+    if links.find(name).is_some() && port.has_lost_rules() {
+        port.restore_rules()?;
+        tracing::warn!(
+            device = name,
+            "the nft process of a port has ended; installed its rules again"
+        );
+    }
+    port.restore_mtu(links)?;
+    if let Finding::Reach(reach) = finding {
+        return Ok(reach);
+    }
+    port.reconnect()?;
+    match port.inspect(&Links::read()?)? {
+        Finding::Reach(reach) => Ok(reach),
+        Finding::Detached => Err(io::Error::other(format!(
+            "another program keeps detaching {name}"
+        ))),
+    }
+}

@@ -1,0 +1,205 @@
+//! The watch repairs ports and follows them to their uplinks.
+
+use std::fs;
+
+use kemari_engine::network::{PortState, Watch};
+use serde_json::{Value, json};
+
+use super::frames::{GUEST, PEER, STRANGER, TestPort, plain, run};
+use super::openvswitch::{self, Switch};
+use crate::common::{Lab, eventually, in_lab, ip};
+
+/// Waits until the first port has this state and this reason.
+pub fn await_port(watch: &Watch, state: PortState, reason: &str) {
+    eventually(&format!("a port that is {state:?}: {reason}"), || {
+        let port = watch.report().ports().into_iter().next()?;
+        (port.state == state && port.reason.unwrap_or_default() == reason).then_some(())
+    });
+}
+
+/// Adds `uplink`. Its carrier follows the state of `switch`.
+pub fn add_cable(uplink: &str, switch: &str) {
+    ip(&format!(
+        "link add {uplink} up type veth peer name {switch}"
+    ));
+    ip(&format!("link set {switch} up"));
+}
+
+fn watched(lab: &Lab, bridge: Option<&str>, settings: &Value) -> (TestPort, Watch) {
+    let guest = TestPort::open(lab, "guest", bridge, settings);
+    let watch = guest.watch();
+    (guest, watch)
+}
+
+fn check_carrier(watch: &Watch) {
+    await_port(watch, PortState::Up, "");
+    ip("link set switch down");
+    await_port(watch, PortState::Down, "uplink has no carrier");
+    ip("link set switch up");
+    await_port(watch, PortState::Up, "");
+}
+
+fn assert_filtered(guest: &TestPort, wire: &TestPort) {
+    guest.assert_filters(
+        wire,
+        &[plain(GUEST, PEER, &[])],
+        &[plain(STRANGER, PEER, &[])],
+    );
+}
+
+#[test]
+fn bridge_port_follows_its_uplink_and_ignores_other_guests() {
+    in_lab(|lab| {
+        let _neighbour = TestPort::open(lab, "neighbour", Some("br0"), &json!({}));
+        let (_guest, watch) = watched(lab, Some("br0"), &json!({}));
+        await_port(&watch, PortState::Isolated, "br0 has no uplink");
+        add_cable("uplink", "switch");
+        ip("link set uplink master br0");
+        check_carrier(&watch);
+        ip("link set uplink nomaster");
+        await_port(&watch, PortState::Isolated, "br0 has no uplink");
+    });
+}
+
+#[test]
+fn macvtap_port_follows_its_host_interface_in_either_role() {
+    in_lab(|lab| {
+        add_cable("uplink", "switch");
+        let (guest, watch) = watched(
+            lab,
+            None,
+            &json!({"macvtap": {"device": "uplink", "mode": "bridge"}}),
+        );
+        check_carrier(&watch);
+        assert!(!run("ip link show up type macvtap").contains("guest"));
+        guest.port().set_active(true).expect("activate");
+        check_carrier(&watch);
+        ip("link set guest down");
+        eventually("the device is up", || {
+            run("ip link show up type macvtap")
+                .contains("guest")
+                .then_some(())
+        });
+        ip("link del uplink");
+        await_port(
+            &watch,
+            PortState::Down,
+            "guest has been deleted; restart the instance",
+        );
+    });
+}
+
+#[test]
+fn port_joins_a_new_bridge_with_its_settings() {
+    in_lab(|lab| {
+        ip("link set br0 mtu 9000");
+        let (guest, watch) = watched(
+            lab,
+            Some("br0"),
+            &json!({"isolated": true, "filter": {"name": "no-mac-spoofing"}}),
+        );
+        ip("link del br0");
+        await_port(&watch, PortState::Down, "the bridge br0 does not exist");
+        ip("link add br0 up type bridge");
+        await_port(&watch, PortState::Isolated, "br0 has no uplink");
+        let port = run("ip -details link show dev guest");
+        assert!(
+            ["master br0", "mtu 9000", "isolated on"]
+                .iter()
+                .all(|part| port.contains(part)),
+            "{port}"
+        );
+        assert_filtered(
+            &guest,
+            &TestPort::open(lab, "wire", Some("br0"), &json!({})),
+        );
+        ip("link set br0 mtu 9100");
+        eventually("the larger MTU", || {
+            run("ip link show dev guest")
+                .contains("mtu 9100")
+                .then_some(())
+        });
+    });
+}
+
+#[test]
+fn port_that_the_operator_has_moved_is_reported_and_left_there() {
+    in_lab(|lab| {
+        let (_guest, watch) = watched(lab, Some("br0"), &json!({}));
+        ip("link add br1 up type bridge");
+        ip("link set guest master br1");
+        await_port(
+            &watch,
+            PortState::Down,
+            "guest is a port of br1 instead of br0; run: ip link set guest nomaster",
+        );
+        ip("link set guest nomaster");
+        await_port(&watch, PortState::Isolated, "br0 has no uplink");
+        assert!(run("ip link show dev guest").contains("master br0"));
+    });
+}
+
+#[test]
+fn filter_returns_after_the_death_of_nft() {
+    in_lab(|lab| {
+        let wire = TestPort::open(lab, "wire", Some("br0"), &json!({}));
+        let (guest, _watch) = watched(
+            lab,
+            Some("br0"),
+            &json!({"filter": {"name": "no-mac-spoofing"}}),
+        );
+        let children = fs::read_to_string("/proc/thread-self/children").expect("read");
+        let is_nft = |pid: &&str| {
+            fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name == "nft\n")
+        };
+        let nft = children.split_whitespace().find(is_nft).expect("nft runs");
+        let handle = || {
+            run("nft --handle list ruleset")
+                .lines()
+                .next()
+                .map(str::to_owned)
+        };
+        let before = handle();
+        run(&format!("kill -KILL {nft}"));
+        eventually("a new table", || {
+            handle().filter(|now| Some(now) != before.as_ref())
+        });
+        assert_filtered(&guest, &wire);
+    });
+}
+
+#[test]
+fn openvswitch_port_returns_and_follows_a_patch_port_to_a_bond() {
+    const ID: &str = "200995d2-7a1b-481f-9c9a-1b4fc61d598d";
+    in_lab(|lab| {
+        let switch = Switch::start("netdev");
+        for (bridge, peer) in [("ovs0", "ovs1"), ("ovs1", "ovs0")] {
+            switch.add_bridge(bridge);
+            run(&format!(
+                "ovs-vsctl add-port {bridge} to-{peer} -- set Interface to-{peer} type=patch options:peer=to-{bridge}"
+            ));
+        }
+        let _neighbour = TestPort::open(lab, "neighbour", Some("ovs0"), &openvswitch::base());
+        let settings =
+            json!({"openvswitch": {"interface_id": ID}, "vlan": {"tagged": [], "native": 20}});
+        let (guest, watch) = watched(lab, Some("ovs0"), &settings);
+        await_port(&watch, PortState::Isolated, "ovs0 has no uplink");
+        add_cable("uplink", "switch");
+        ip("link add spare up type veth");
+        run("ovs-vsctl add-bond ovs1 bond uplink spare");
+        check_carrier(&watch);
+
+        guest.port().set_active(true).expect("activate");
+        let is_bound = || {
+            run("ovs-vsctl --if-exists get Interface guest external_ids")
+                .contains(ID)
+                .then_some(())
+        };
+        eventually("the binding", is_bound);
+        run("ovs-vsctl del-port guest");
+        eventually("the port and its binding", is_bound);
+        assert_eq!(run("ovs-vsctl get Port guest tag"), "20");
+        run("ovs-vsctl del-br ovs0");
+        await_port(&watch, PortState::Down, "the bridge ovs0 does not exist");
+    });
+}
