@@ -174,6 +174,16 @@ export const limits = {
   tie_break_ms: 60_000,
   /** Interval of the guest's announcements until the old primary is fenced. */
   announce_ms: 2_000,
+  /** Age at which a network fault moves the guest. It exceeds the time that the other node needs to publish the same fault. */
+  network_grace_ms: 1_500,
+  /** First and longest time that a link must stay up after a fault, and the time without a fault that resets the doubling. */
+  network_hold_ms: 10_000,
+  network_hold_max_ms: 40_000,
+  network_forget_ms: 300_000,
+  /** How long after a change of the network each tick queries the peer's. Then the intervals for a fault and an isolated bridge. */
+  network_fast_for_ms: 10_000,
+  network_poll_ms: 3_000,
+  network_isolated_poll_ms: 15_000,
   /** Interval for checking that the replica's QEMU responds, and that the host has what a promotion needs. */
   replica_check_ms: 15_000,
   /** Interval for trying a passphrase again that has failed, if no file has changed. */

@@ -11,6 +11,7 @@ import type { WitnessStatus } from '../state/witness-attribute.js';
 import { guestStateOf, IN_SYNC } from '../supervisor/cluster/status-attribute.js';
 import type { DatedCondition } from '../supervisor/health/condition.js';
 import { deriveProtection, primaryConditions, SLOW_LINK_REASON } from '../supervisor/health/protection.js';
+import { RECOVERING_REASON, UNREACHABLE_REASON } from '../supervisor/network/decide-network.js';
 
 export const vmStates = [
   ...primaryConditions,
@@ -100,7 +101,9 @@ function assessPrimary(
         reason,
         reason === SLOW_LINK_REASON
           ? 'check the speed, load and packet loss of the sync link (see docs/sizing.md)'
-          : (fullDiskAdvice(reason, node) ?? `check the guest and its disks on ${node}`),
+          : (networkAdvice(reason, node) ??
+              fullDiskAdvice(reason, node) ??
+              `check the guest and its disks on ${node}`),
       );
     case 'syncing':
       return advise(
@@ -116,6 +119,11 @@ function assessPrimary(
       return advise(...obstacle);
     }
   }
+}
+
+function networkAdvice(reason: string, node: string): string | undefined {
+  if (!reason.startsWith(UNREACHABLE_REASON)) return undefined;
+  return `repair this on ${node}; the guest moves by itself if another node can take over and has this network`;
 }
 
 /** The secondary's engine words this refusal; see role/secondary/disks.rs. Either node may have the wrong disk. */
@@ -188,7 +196,10 @@ function assessFailover(
   }
   if (replica.condition?.name === 'unready' || replica.status !== IN_SYNC.ready) {
     const why = `${replica.node} cannot take over: ${replica.condition?.reason ?? replica.status}`;
-    return verdict('unprotected', why, `repair this on ${replica.node}`, replica.condition?.since_ms);
+    const next_step = why.endsWith(RECOVERING_REASON)
+      ? `kemari status ${resource} --wait`
+      : `repair this on ${replica.node}`;
+    return verdict('unprotected', why, next_step, replica.condition?.since_ms);
   }
   const obstacle = promotionObstacle(cluster, resource, replica.node);
   if (obstacle) return verdict('unprotected', ...obstacle);

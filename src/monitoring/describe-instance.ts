@@ -97,6 +97,8 @@ function engineRows(engine: ReportedEngineStatus, since: number | null | undefin
   if (engine.suspend !== undefined)
     rows.push(['suspend', suspendModes.get(engine.suspend) ?? engine.suspend]);
   if (engine.drives) rows.push(['drives', engine.drives.map(describeDrive).join(', ')]);
+  for (const { device, state, reason } of engine.ports ?? [])
+    if (state !== 'up') rows.push(['network', `${device} ${state}: ${reason ?? ''}`]);
   if (engine.last_error !== null) rows.push(['last error', engine.last_error]);
   return rows;
 }

@@ -17,6 +17,11 @@ const engineMetrics: readonly (readonly [name: string, help: string, read: Reade
   ['primary', 'Whether this node has the primary role', (e) => e.role === 'primary'],
   ['generation', 'Generation of the guest or its replica', (e) => e.generation],
   ['peer_connected', 'Whether the sync link is up', (e) => e.peer.connected && !e.peer.silent],
+  [
+    'network_up',
+    'Whether every guest interface on this node is attached, and has a working uplink or none',
+    (e) => e.ports?.every(({ state }) => state !== 'down'),
+  ],
   ['checkpoints_total', 'Checkpoints taken', (e) => e.checkpoints],
   ['checkpoint_pages_total', 'Dirty pages in checkpoints', (e) => e.checkpoint_pages],
   ['checkpoint_bytes_total', 'Bytes of checkpoints sent on the sync link', (e) => e.checkpoint_bytes],

@@ -27,6 +27,11 @@ export function inconsistencyAttribute(resource: string): string {
   return `kemari-inconsistent-${resource}`;
 }
 
+/** A private attribute with the state of each guest interface on the node. */
+export function networkAttribute(resource: string): string {
+  return `kemari-network-${resource}`;
+}
+
 /** The name that Pacemaker's scheduler reads; crm_attribute --promotion writes the same. */
 export function scoreAttribute(resource: string): string {
   return `master-${resource}`;

@@ -16,6 +16,7 @@ import { OutdateRequest } from './cluster/outdate-request.js';
 import { Publisher, type PublisherParts } from './cluster/publisher.js';
 import { FailureCleanup } from './process/failure-cleanup.js';
 import { ReplicaWatch } from './health/replica-watch.js';
+import { NetworkWatch } from './network/network-watch.js';
 import { EarlyResume } from './operations/early-resume.js';
 
 export type SupervisorParts = PublisherParts & LocalEngineParts;
@@ -37,6 +38,7 @@ export class ResourceState {
   readonly earlyResume: EarlyResume;
   readonly outdateRequest: OutdateRequest;
   readonly #parts: SupervisorParts;
+  readonly #network: NetworkWatch;
   readonly #cleanup: FailureCleanup;
   /** Serializes the steps that a demote waits for while it occupies the main queue. */
   readonly #duringDemotion = new SerialQueue();
@@ -56,6 +58,9 @@ export class ResourceState {
     this.#parts = parts;
     this.health = new GuestHealth(parts.log);
     this.bootWatch = new BootWatch(parts);
+    this.#network = new NetworkWatch(parts.launch, parts.log, () => {
+      this.refreshSoon();
+    });
     this.replica = new ReplicaWatch({
       readMachine: async () => (await readSpec(parts.paths)).machine,
       onChange: () => {
@@ -63,7 +68,7 @@ export class ResourceState {
       },
       log: parts.log,
     });
-    this.publisher = new Publisher(parts, this.bootWatch, this.replica);
+    this.publisher = new Publisher(parts, this.bootWatch, this.replica, this.#network);
     this.earlyResume = new EarlyResume(parts.stateStore, parts.log);
     this.local = new LocalEngine(parts, this.earlyResume, this.health);
     this.#cleanup = new FailureCleanup(parts.launch, parts.paths, parts.log);
@@ -234,6 +239,8 @@ export class ResourceState {
     const { session } = this.local;
     if (this.#phase !== 'running' || !session) return;
     const engine = await this.local.observe(session);
+    this.#network.see(session, engine, this.local.wasPromoted);
+    this.replica.noteNetwork(this.#network.problem(engine));
     this.replica.check(session, engine);
     this.#markEmpty(engine.state === 'empty');
     // A node that receives a new replica has written to the CIB anyway.

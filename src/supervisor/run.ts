@@ -16,7 +16,12 @@ import { openLog } from '../common/open-log.js';
 import { libraryDir, pathsOf, type Environment } from '../common/paths.js';
 import { AttributeReconciler, AttributeVerifier } from './cluster/attribute-reconciler.js';
 import { lastFailureAttribute, protectionAttribute, statusAttribute } from '../pacemaker/cluster-status.js';
-import { inconsistencyAttribute, nodeStateAttribute, scoreAttribute } from '../state/attribute.js';
+import {
+  inconsistencyAttribute,
+  networkAttribute,
+  nodeStateAttribute,
+  scoreAttribute,
+} from '../state/attribute.js';
 import { DurableStore } from '../state/durable-state.js';
 import { readLaunch, readSpec } from '../state/launch.js';
 import { StateStore } from '../state/store.js';
@@ -72,6 +77,7 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
   );
   const generation = reconciler(generationAttribute(launch.resource), setDampenedAttribute);
   const shown = reconciler(statusAttribute(launch.resource), setDampenedAttribute);
+  const network = reconciler(networkAttribute(launch.resource), setPrivateAttribute, deletePrivateAttribute);
   const stateStore = new StateStore(paths, launch, new DurableStore(paths), log);
   const fileSystems = new FileSystemFreeze({
     socket: async () => (await readSpec(paths)).machine.guest_agent?.socket,
@@ -90,6 +96,7 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
     inconsistency,
     generation,
     shown,
+    network,
     protection,
     lastFailure,
     witness: reconciler(witnessAttribute(launch.resource), setPrivateAttribute, deletePrivateAttribute),
@@ -144,7 +151,7 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
     fileSystems.tick(stateStore.durable?.role === 'primary');
     void syslog.flush();
   }, limits.tick_ms);
-  const round = new AttributeVerifier(score, disk, generation, shown, protection);
+  const round = new AttributeVerifier(score, disk, generation, shown, protection, network);
   const verifier = setInterval(() => void round.next(), limits.verify_ms);
   await stopped;
   clearInterval(ticker);

@@ -116,7 +116,7 @@ export const LONG_SUITES: readonly Suite[] = [
   },
   {
     name: 'networks',
-    description: 'Macvtap, Open vSwitch, port isolation, filters, rate limits and offloads',
+    description: 'Uplink faults, port repair, macvtap, Open vSwitch, filters, rate limits and offloads',
     packages: [...CLUSTER, 'nftables', 'openvswitch-switch'],
     images: ['guest-pc'],
     qemu: modules('networks'),

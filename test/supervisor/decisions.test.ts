@@ -135,6 +135,20 @@ describe('decideScore', () => {
     }
   });
 
+  test('the network changes only the scores of a protected guest and of its replica', () => {
+    const changed = (['yield', 'force', 'refuse'] as const).flatMap((network) =>
+      engines.flatMap((engine) => {
+        const durable = persistentState(3, 'n1', 'protected');
+        const evidence = { me: 'n1', engine, durable, peer_disks: onlyPeer(undefined), state_writable: true };
+        const score = decideScore({ ...evidence, network });
+        return score === decideScore(evidence) ? [] : `${network} ${engine.state} ${score}`;
+      }),
+    );
+    expect(new Set(changed)).toEqual(
+      new Set(['yield protected 500', 'force protected null', 'refuse in-sync null']),
+    );
+  });
+
   test('no engine, no score', () => {
     expect(
       decideScore({

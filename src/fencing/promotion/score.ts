@@ -3,6 +3,16 @@ import { isNewer } from './compare-states.js';
 import { decideEligibility } from './decide-promotion.js';
 import type { NodeEvidence } from './evidence.js';
 
+/**
+ * What the guest's network asks of a node that has a live sync link. `yield` and `force`: this primary has lost a network
+ * that the secondary has, and a constraint does not or does outweigh a low score. `refuse`: this secondary has lost one.
+ */
+export type NetworkStance = 'none' | 'yield' | 'force' | 'refuse';
+
+/** A replica without any known problem, and a primary that ranks below it. */
+export const READY_SCORE = 1000;
+export const YIELDING_SCORE = 500;
+
 export interface ScoreEvidence extends Omit<NodeEvidence, 'engine'> {
   /** Undefined if there is no live engine. */
   readonly engine: NodeEvidence['engine'] | undefined;
@@ -10,6 +20,7 @@ export interface ScoreEvidence extends Omit<NodeEvidence, 'engine'> {
   readonly state_writable: boolean;
   /** This host may be about to fail. */
   readonly host_trouble?: boolean;
+  readonly network?: NetworkStance;
 }
 
 /** null: this node must not be promoted. */
@@ -17,20 +28,23 @@ export type Score = 10000 | 2000 | 1000 | 910 | 900 | 500 | 100 | 10 | 5 | null;
 
 /** Ranks this node's eligibility for Pacemaker. Pure. */
 export function decideScore(evidence: ScoreEvidence): Score {
-  const { engine, state_writable, host_trouble = false } = evidence;
+  const { engine, state_writable, host_trouble = false, network = 'none' } = evidence;
   // A running guest needs no state write, and Pacemaker would demote it without a score.
   if (!engine || (engine.role !== 'primary' && !state_writable)) return null;
   // The resource name appears only in the reason for a refusal.
   const eligibility = decideEligibility({ ...evidence, engine }, 'RESOURCE');
   switch (eligibility.kind) {
     case 'already':
-      // A primary with a host health warning ranks below a healthy secondary, but above a secondary with a warning.
-      return engine.state === 'protected' && host_trouble ? 500 : 10000;
+      if (engine.state !== 'protected') return 10000;
+      if (network === 'force') return null;
+      // A primary with a problem ranks below a healthy secondary, but above a secondary with a warning.
+      return host_trouble || network === 'yield' ? YIELDING_SCORE : 10000;
     case 'hot':
       if (engine.state === 'parked') return 1000;
       // In a role reversal, the former primary may already be a secondary that waits for this node. Outrank it.
       if (engine.state === 'handed-over' || typeof engine.swap_generation === 'number') return 2000;
-      return host_trouble ? 100 : 1000;
+      if (network === 'refuse') return null;
+      return host_trouble ? 100 : READY_SCORE;
     case 'cold':
       return coldScore(evidence, eligibility.is_preferred);
     case 'refuse':

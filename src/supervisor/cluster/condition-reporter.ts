@@ -33,7 +33,7 @@ export interface ReporterParts {
 }
 
 /**
- * Tells operators whether the guest is protected, and why not. No cluster decision depends on these reports. They are
+ * Tells operators whether the guest is protected, and why not. No cluster decision depends on these reports. Most are
  * written on the supervisor's tick, so that they do not delay an operation.
  */
 export class ConditionReporter {
@@ -71,7 +71,7 @@ export class ConditionReporter {
   /** Updates the condition from an engine status and logs a change. */
   see(engine: EngineStatus): void {
     const { health, replica } = this.#state;
-    const guest_problem = health.view(engine).sick ?? this.#agent?.problem;
+    const guest_problem = replica.networkProblem ?? health.view(engine).sick ?? this.#agent?.problem;
     const replica_problem =
       this.#parts.stateStore.failure?.message ?? replica.problem ?? replica.networkProblem;
     this.#history.see(conditionOf({ engine, guest_problem, replica_problem }), wallClock());
@@ -80,6 +80,13 @@ export class ConditionReporter {
     if (text !== undefined && text !== this.#logged) {
       const level = current?.name === 'protected' || current?.name === 'syncing' ? 'info' : 'warn';
       this.#parts.log[level]({ protection: text }, 'protection changed');
+      // The other node must not report protection for another tick.
+      if (
+        (current?.name === 'unready' || current?.name === 'unhealthy') &&
+        this.#state.isActive &&
+        !this.#state.isCibHeld
+      )
+        this.#parts.protection.want(formatCondition(current));
     }
     this.#logged = text;
     this.#logCrash(engine.totals?.crashes ?? 0);

@@ -11,7 +11,8 @@ import type { Phase } from '../health/decide-monitor.js';
 import type { ReplicaWatch } from '../health/replica-watch.js';
 import { currentStores } from '../../fencing/promotion/device-stores.js';
 import { decideScore } from '../../fencing/promotion/score.js';
-import { scoreAttributeValue, type TopScoreNeed } from './score-attribute.js';
+import type { NetworkWatch } from '../network/network-watch.js';
+import { BANNED, scoreAttributeValue, type TopScoreNeed } from './score-attribute.js';
 import { statusAttributeValue, FrozenSince } from './status-attribute.js';
 import {
   nodeStateAttribute,
@@ -34,6 +35,8 @@ export interface PublisherParts {
   readonly generation: AttributeReconciler;
   /** The status attribute for `crm_mon -A`. */
   readonly shown: AttributeReconciler;
+  /** The attribute with the state of the guest's interfaces. */
+  readonly network: AttributeReconciler;
   readonly log: Logger;
 }
 
@@ -42,13 +45,20 @@ export class Publisher {
   readonly #parts: PublisherParts;
   readonly #bootWatch: BootWatch;
   readonly #replica: ReplicaWatch;
+  readonly #networkWatch: NetworkWatch;
   readonly #frozen = new FrozenSince();
   #peerStates: NodeStates;
   #hostWarning: string | null = null;
   #topScoreNeed: TopScoreNeed = 'none';
 
-  constructor(parts: PublisherParts, bootWatch: BootWatch, replica: ReplicaWatch) {
+  constructor(
+    parts: PublisherParts,
+    bootWatch: BootWatch,
+    replica: ReplicaWatch,
+    networkWatch: NetworkWatch,
+  ) {
     this.#replica = replica;
+    this.#networkWatch = networkWatch;
     this.#bootWatch = bootWatch;
     this.#parts = parts;
     this.#peerStates = new Map(parts.launch.peers.map((node) => [node, undefined]));
@@ -109,7 +119,7 @@ export class Publisher {
    * @param isCibHeld only the private attributes may change, and a score that keeps the only copy running
    */
   publish(phase: Phase, engine: EngineStatus | undefined, mayRun = false, isCibHeld = false): void {
-    const { launch, stateStore, score, disk, inconsistency, generation, shown } = this.#parts;
+    const { launch, stateStore, score, disk, inconsistency, generation, shown, network } = this.#parts;
     const { durable } = stateStore;
     if (!durable) return;
     const alive = phase === 'running' ? engine : undefined;
@@ -123,16 +133,20 @@ export class Publisher {
       peer_disks: this.#peerStates,
       state_writable: stateStore.writable,
       host_trouble: this.hostWarning !== null,
+      network: alive ? this.#networkWatch.stance(alive) : 'none',
       boot_elsewhere: launch.boot_elsewhere,
       blank_disks,
       ...stores,
       boot: this.#bootWatch.evidence,
     });
-    if (!isCibHeld || this.#topScoreNeed === 'urgent')
+    const isBannedPrimary = score.wanted === BANNED && runsGuest(alive?.state);
+    if (!isCibHeld || this.#topScoreNeed === 'urgent' || isBannedPrimary)
       score.want(scoreAttributeValue(wanted, alive?.state, this.#topScoreNeed !== 'none'));
     const role = mayRun ? 'primary' : roleOf(alive);
     if (alive && launch.copies !== 'none') inconsistency.want(alive.half_copies ? 'true' : null);
     disk.want(formatNodeState(durable, role, blank_disks, stores));
+    const { attribute: links } = this.#networkWatch;
+    if (links !== undefined) network.want(links);
     if (isCibHeld) return;
     generation.want(alive && role !== 'secondary' ? String(alive.generation) : null);
     const { readiness } = this.#replica;
@@ -160,8 +174,8 @@ export class Publisher {
   }
 
   get #reconcilers(): readonly AttributeReconciler[] {
-    const { score, disk, generation, shown } = this.#parts;
-    return [score, disk, generation, shown];
+    const { score, disk, generation, shown, network } = this.#parts;
+    return [score, disk, generation, shown, ...(this.#networkWatch.attribute === undefined ? [] : [network])];
   }
 }
 

@@ -1,11 +1,9 @@
 import { limits } from '../../common/limits.js';
 import type { EngineStatus } from '../../engine/messages.js';
+import { READY_SCORE } from '../../fencing/promotion/score.js';
 import { promotionObstacle } from '../../pacemaker/obstacles.js';
 import { queryAttributes, clusterStatus } from '../../pacemaker/tools.js';
 import { scoreAttribute } from '../../state/attribute.js';
-
-/** Score of a replica whose host reaches the guest's disks (`fencing/promotion/score.ts`). */
-const READY = 1000;
 
 /** Whether disk I/O is stalled. An I/O error is a response, so it does not count. */
 export function disksHang({
@@ -36,7 +34,7 @@ export async function diskFailoverTarget(
   const isStuck = disks_wait_ms >= (disks_refuse ? limits.disk_errors_ms : limits.guest_disks_ms);
   if (!isStuck && !readAwaitsFailover(engine)) return undefined;
   const scores = await queryAttributes(scoreAttribute(resource));
-  const target = [...scores].find(([other, score]) => other !== node && Number(score) >= READY)?.[0];
+  const target = [...scores].find(([other, score]) => other !== node && Number(score) >= READY_SCORE)?.[0];
   if (isStuck || target === undefined) return target;
   // A guest survives a read error, so it must not end unless its replica takes over.
   return promotionObstacle(await clusterStatus(), resource, target) ? undefined : target;

@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, expect, test } from 'vitest';
 import { EARLY_PROPERTIES } from '../../../src/pacemaker/early-promotion.js';
+import { cutUplink, restoreUplink } from '../../lab/guest-network.js';
 import { resourceStatus } from '../../lab/kemari/status.js';
 import { setUpWitnesses, witnessParameter, type Witness } from '../../lab/kemari/witness.js';
 import { waitFor } from '../../lab/wait-for.js';
@@ -135,6 +136,19 @@ test('if that node does not return, the survivor continues after kemari disarm',
   await traffic.answered(100);
   expect(await guest.lab.power.isOn(primary)).toBe(false);
   await guest.lab.power.on(primary);
+});
+
+test('an armed pair switches over when the uplink fails, and can still fail over to that node', async () => {
+  const { primary, secondary } = await guest.armed();
+  const traffic = await startTraffic(guest);
+  await cutUplink(guest.lab, primary);
+  await guest.promotedOn(secondary);
+  await traffic.answered(100);
+  expect((await guest.armed()).primary).toBe(secondary);
+  await guest.lab.power.crash(secondary);
+  await guest.promotedOn(primary);
+  await restoreUplink(guest.lab, primary);
+  await traffic.answered(100);
 });
 
 test('removing and setting the parameter does not disturb the guest', async () => {

@@ -1,0 +1,87 @@
+import { expect, test } from 'vitest';
+import {
+  formatLinks,
+  isSecondaryBetter,
+  isWorseThanPrimary,
+  networkProblem,
+  parseLinks,
+  type Link,
+} from '../../../src/supervisor/network/decide-network.js';
+import { LinkHistory } from '../../../src/supervisor/network/link-history.js';
+
+const links = (value: string, unchanged_ms = 2000): Link[] =>
+  (parseLinks(value) ?? []).map((state, at) => ({ device: `k${at}`, state, reason: 'why', unchanged_ms }));
+
+test.each<[primary: string, secondary: string, moves: boolean, refuses: boolean]>([
+  ['up', 'up', false, false],
+  ['down', 'up', true, false],
+  ['up', 'down', false, true],
+  ['down', 'down', false, false],
+  ['isolated', 'isolated', false, false],
+  ['isolated', 'up', true, false],
+  ['up', 'isolated', false, true],
+  ['down', 'isolated', false, false],
+  ['down', 'recovering', false, false],
+  ['recovering', 'up', false, false],
+  ['up', 'recovering', false, true],
+  ['recovering', 'down', false, true],
+  ['down,up', 'up,down', false, true],
+  ['down,down', 'up,down', true, false],
+  ['up,down', 'up,down', false, false],
+  ['down,isolated', 'up,isolated', true, false],
+])('primary %s, secondary %s: moves %s, refuses a move %s', (primary, secondary, moves, refuses) => {
+  expect(isSecondaryBetter(links(primary), parseLinks(secondary))).toBe(moves);
+  expect(isWorseThanPrimary(links(secondary), parseLinks(primary))).toBe(refuses);
+});
+
+test('a guest that moves for its network is accepted, and never moves straight back', () => {
+  const states = ['up', 'recovering', 'isolated', 'down'];
+  const nodes = states.flatMap((first) => states.map((second) => `${first},${second}`));
+  for (const from of nodes)
+    for (const to of nodes.filter((one) => isSecondaryBetter(links(from), parseLinks(one)))) {
+      expect(isWorseThanPrimary(links(to), parseLinks(from))).toBe(false);
+      expect(isSecondaryBetter(links(to), parseLinks(from))).toBe(false);
+      expect(isWorseThanPrimary(links(from), parseLinks(to))).toBe(true);
+    }
+});
+
+test('a brief fault and a peer without a report move nothing', () => {
+  expect(isSecondaryBetter(links('down', 1000), ['up'])).toBe(false);
+  expect(isSecondaryBetter(links('down'), undefined)).toBe(false);
+  expect(isWorseThanPrimary(links('down'), undefined)).toBe(true);
+  expect(isWorseThanPrimary(links('isolated'), undefined)).toBe(false);
+});
+
+test('the attribute survives a round trip, and an unknown word voids it', () => {
+  expect(formatLinks(links('up,recovering,isolated,down'))).toBe('up,recovering,isolated,down');
+  expect(parseLinks('up,sideways')).toBeUndefined();
+});
+
+test.each<[own: string, peer: string | undefined, runsGuest: boolean, problem: RegExp | null]>([
+  ['up,down', undefined, true, /^the guest is unreachable on k1: why$/],
+  ['down', 'down', false, /^the guest would be unreachable on k0: why$/],
+  ['isolated', 'up', false, /would be unreachable/],
+  ['isolated', 'isolated', true, null],
+  ['isolated', undefined, false, null],
+  ['recovering', 'up', true, null],
+  ['recovering', 'up', false, /has returned/],
+])('%s beside %s, with the guest: %s', (own, peer, runsGuest, problem) => {
+  const found = networkProblem(links(own), parseLinks(peer), runsGuest);
+  expect(found).toEqual(problem && expect.stringMatching(problem));
+});
+
+test('the hold time doubles with each fault, up to a limit, until the link has been steady', () => {
+  const history = new LinkHistory();
+  const see = (state: 'up' | 'down', unchanged_ms: number) =>
+    history.see({ device: 'k0', state, reason: null, unchanged_ms, changes: 0 }).state;
+  expect([see('up', 0), see('down', 500), see('up', 0)]).toEqual(['up', 'down', 'up']);
+  const expectHold = (hold_ms: number) => {
+    expect([see('down', 2000), see('down', 3000)]).toEqual(['down', 'down']);
+    // A brief fault starts the hold time again.
+    expect([see('up', 5000), see('down', 100)]).toEqual(['recovering', 'down']);
+    expect([see('up', hold_ms - 1), see('up', hold_ms)]).toEqual(['recovering', 'up']);
+  };
+  for (const hold_ms of [10_000, 20_000, 40_000, 40_000]) expectHold(hold_ms);
+  see('up', 300_000);
+  expectHold(10_000);
+});
