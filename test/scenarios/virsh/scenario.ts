@@ -147,7 +147,7 @@ function refusing(): void {
       [secondary, 'undefine vm1', 'pcs resource delete'],
       [secondary, 'undefine vm1 --remove-all-storage', 'only on stopped domains'],
       [secondary, 'resume vm1', `it runs on ${primary}`],
-      [secondary, 'start vm1', `already running on ${primary}`],
+      [secondary, 'start vm1', 'already active'],
       [primary, 'define /etc/kemari/vm1.xml', 'kemari import'],
       [primary, 'detach-disk vm1 vda', '/etc/kemari/RESOURCE.xml'],
       [primary, 'managedsave vm1', 'not supported'],
