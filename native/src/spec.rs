@@ -251,6 +251,9 @@ pub struct Machine {
     /// The size that the running guest sees of each disk. If this is empty, the storage determines the sizes.
     #[serde(default)]
     pub disk_bytes: Vec<u64>,
+    /// The CPU features that a running Xen guest sees. If this is empty, the host's default applies.
+    #[serde(default)]
+    pub xen_features: Vec<u32>,
     /// The file that keeps the changes of `kemari media` for the next cold boot.
     pub media_record: Option<PathBuf>,
     /// CD-ROM drives.

@@ -20,9 +20,11 @@
 #include <xen/hvm/params.h>
 
 /* Increase this number with every change of a function or a structure below. */
-const uint32_t kemari_xen_interface = 1;
+const uint32_t kemari_xen_interface = 2;
 
 enum { CR0_PE = 1, CR0_PG_BIT = 31, FEATURE_WORDS_MAX = 64 };
+/* Two words of a feature set are this MSR. The others are CPUID registers. */
+enum { ARCH_CAPABILITIES_MSR = 0x10a, ARCH_CAPABILITIES_WORD = 16 };
 
 /* The firmware sets these parameters. The toolstack gives every domain the same values for the others. */
 static const uint32_t saved_parameters[] = {
@@ -49,7 +51,9 @@ struct host {
 	/* Whether the hypervisor accepts the calls of this build. */
 	uint32_t is_compatible;
 	uint32_t feature_words;
+	/* What an HVM domain gets by default, and the most that it can get. */
 	uint32_t features[FEATURE_WORDS_MAX];
+	uint32_t max_features[FEATURE_WORDS_MAX];
 };
 
 struct domain_state {
@@ -136,7 +140,8 @@ int kemari_xen_describe(struct connection *xen, struct host *host)
 	*host = (struct host){ .version = version, .feature_words = FEATURE_WORDS_MAX };
 	/* Xen refuses a domctl or a sysctl with EACCES if the interface version differs from its own. */
 	if (xc_vcpu_getinfo(xen->control, 0, 0, &vcpu) ||
-	    xc_get_cpu_featureset(xen->control, XEN_SYSCTL_cpu_featureset_hvm, &host->feature_words, host->features))
+	    xc_get_cpu_featureset(xen->control, XEN_SYSCTL_cpu_featureset_hvm, &host->feature_words, host->features) ||
+	    xc_get_cpu_featureset(xen->control, XEN_SYSCTL_cpu_featureset_hvm_max, &host->feature_words, host->max_features))
 		return errno == EACCES ? 0 : failure();
 	host->is_compatible = true;
 	return 0;
@@ -272,6 +277,18 @@ int kemari_xen_press_power_button(struct connection *xen)
 }
 
 /* ---- vCPUs, interrupt controllers and timers */
+
+/* Sets the CPU features of a domain that has never run. `features` has FEATURE_WORDS_MAX words. */
+int kemari_xen_set_features(struct connection *xen, const uint32_t *features)
+{
+	struct xc_msr msrs[] = { { .index = ARCH_CAPABILITIES_MSR }, { .index = XC_MSR_INPUT_UNUSED } };
+
+	/* libxenguest takes only the CPUID registers from a feature set. A policy string begins with the highest bit. */
+	for (int bit = 0; bit < 64; bit++)
+		msrs[0].policy[63 - bit] = '0' + (features[ARCH_CAPABILITIES_WORD + bit / 32] >> bit % 32 & 1);
+	/* With a feature set, the function ignores its three flags. It returns a negative errno. */
+	return xc_cpuid_apply_policy(xen->control, xen->domain, false, features, FEATURE_WORDS_MAX, false, false, false, NULL, msrs);
+}
 
 /* Returns the length of the state. */
 int kemari_xen_save(struct connection *xen, uint8_t *into, uint32_t capacity)

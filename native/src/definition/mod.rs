@@ -138,6 +138,13 @@ impl Definition {
         self
     }
 
+    /// Sets the CPU features that a Xen guest sees.
+    #[must_use]
+    pub fn with_xen_features(mut self, words: &[u32]) -> Self {
+        self.description.machine["xen_features"] = json!(words);
+        self
+    }
+
     /// Returns a copy whose machine `change` has modified. It shares the boot files.
     fn modified(&self, change: impl FnOnce(&mut Value)) -> Self {
         let mut description = self.description.clone();

@@ -134,6 +134,7 @@ impl Registry {
             let sizes = proposed.get("disk_bytes");
             pending::changes(other, proposed).is_empty()
                 && sizes.is_none_or(|sizes| *sizes == other["disk_bytes"])
+                && proposed["xen_features"] == other["xen_features"]
         };
         if is_same(&state.active) {
             return Ok(false);

@@ -259,3 +259,23 @@ fn qemu_restarts_only_for_a_new_definition() {
     secondary.activate(secondary.take_proposed().expect("proposed"));
     assert_eq!(propose(now), Ok(false));
 }
+
+#[test]
+fn the_features_of_a_xen_guest_apply_until_a_cold_boot() {
+    let [(_first, primary), (_second, secondary)] = ["1", "1"].map(|release| node(release, |_| ()));
+    let propose = |words: &[u32]| {
+        let definition = transfer(&primary.active(), &secondary).expect("accepted");
+        secondary.propose(definition.with_xen_features(words), Instant::now())
+    };
+    assert_eq!(propose(&[3]), Ok(true));
+    secondary.activate(secondary.take_proposed().expect("proposed"));
+    assert_eq!(secondary.active().machine().xen_features, [3]);
+    assert_eq!([propose(&[3]), propose(&[7])], [Ok(false), Ok(true)]);
+    // A peer takes the features from the fingerprint. Release 0.3.0 binds in the same way, and so ignores the key.
+    let bound = primary
+        .bind(secondary.active().description())
+        .expect("accepted");
+    assert!(bound.machine.get("xen_features").is_none());
+    let cold = secondary.activate_configured().expect("boot files");
+    assert!(cold.xen_features.is_empty());
+}

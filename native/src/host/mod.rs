@@ -18,7 +18,7 @@ use crate::clock::HostClock;
 use crate::compare::Unmatched;
 use crate::definition::Registry;
 use crate::guest::qemu::machine::executable;
-use crate::guest::{GuestError, Launch, Platform, Start, StartingFollower};
+use crate::guest::{GuestError, Launch, Platform, Start, StartingFollower, xen};
 use crate::link::{Channel, Dialer, Fetcher, Listener};
 use crate::network;
 use crate::release::{AgentServer, HostDevice};
@@ -136,6 +136,13 @@ impl<G: HostedVm> Ports for Host<G> {
         let sizes = caller.hello.fingerprint.disk_sizes();
         let fetched = match sizes.filter(|sizes| own.disk_sizes().as_ref() != Some(sizes)) {
             Some(sizes) => fetched.map(|definition| definition.with_disk_bytes(&sizes)),
+            None => fetched,
+        };
+        // A definition without features takes the host's default. So does the present one, unless it has adopted others.
+        let has_adopted = !self.definitions.active().machine().xen_features.is_empty();
+        let features = xen::features_in(own).zip(xen::features_in(&caller.hello.fingerprint));
+        let fetched = match features.filter(|(ours, theirs)| has_adopted || ours != theirs) {
+            Some((_, theirs)) => fetched.map(|definition| definition.with_xen_features(&theirs)),
             None => fetched,
         };
         match fetched.and_then(|definition| self.definitions.propose(definition, Instant::now())) {

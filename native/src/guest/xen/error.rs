@@ -24,6 +24,11 @@ pub enum XenError {
         "the Xen library was not built for the running Xen {0}: install the matching kemari-xen, or reboot into the installed Xen"
     )]
     Mismatch(String),
+    /// The host cannot provide these features of the running guest.
+    #[error(
+        "this host lacks CPU features of the Xen guest ({0}): give it the same Xen and microcode as the other host, or cold boot the guest"
+    )]
+    Features(String),
     /// xl failed.
     #[error("xl {command} failed: {output}")]
     Xl {

@@ -8,6 +8,7 @@ use rustix::event::epoll;
 
 use super::capture::Capture;
 use super::device_model::{DeviceModel, Services, with_heartbeat};
+use super::features;
 use super::host;
 use super::layout::Layout;
 use super::replica::Replica;
@@ -52,6 +53,7 @@ impl Instance {
             .expect("the specification describes a Xen guest");
         let started = Instant::now();
         let (xen, host) = host::connect(settings)?;
+        let features = features::to_apply(&spec.machine.xen_features, &host, machine.tsc_mode)?;
         let toolstack = Toolstack::new(settings, spec);
         toolstack.destroy(&xen, on_wait)?;
         let (xl, keeper) = toolstack.begin_creation(spec, machine, on_wait)?;
@@ -60,6 +62,10 @@ impl Instance {
             .map_err(call("setting up the Xen domain"))?;
         let qemu = DeviceModel::start(spec, &keeper.report, how, services, on_wait)?;
         Toolstack::finish_creation(xl, domain.connection(), id, on_wait)?;
+        if let Some(words) = features {
+            (domain.set_features(&words))
+                .map_err(call("setting the CPU features of the Xen domain"))?;
+        }
         let replica = match how {
             Start::Cold => Replica::empty(layout),
             Start::Incoming => {

@@ -10,6 +10,7 @@
 mod capture;
 mod device_model;
 pub mod error;
+mod features;
 mod guest;
 mod host;
 mod instance;
@@ -20,6 +21,7 @@ mod saved_state;
 mod toolstack;
 mod vcpus;
 
+pub use features::features_in;
 pub use guest::Guest;
 pub use host::check_host;
 pub use saved_state::StateCheck;

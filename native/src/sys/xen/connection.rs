@@ -13,8 +13,10 @@ pub struct HostInfo {
     pub version: String,
     /// Whether the hypervisor accepts the calls of the library.
     pub is_compatible: bool,
-    /// The CPU features of an HVM domain, in the format of Xen's `cpufeatureset.h`.
+    /// The default CPU features of an HVM domain, in the format of Xen's `cpufeatureset.h`.
     pub features: Vec<u32>,
+    /// All CPU features that an HVM domain can get.
+    pub max_features: Vec<u32>,
 }
 
 /// An open connection. Each method returns the error of the failed hypercall or xenstore request.
@@ -50,11 +52,15 @@ impl Connection {
         let mut host: RawHost = unsafe { std::mem::zeroed() };
         // SAFETY: the handle is open, and the pointer refers to a local.
         check(unsafe { (self.library.describe)(self.handle, &raw mut host) })?;
-        let features = host.features.into_iter();
+        let used = |words: &[u32]| {
+            let words = words.iter().copied();
+            words.take(host.feature_words as usize).collect()
+        };
         Ok(HostInfo {
             version: format!("{}.{}", host.version >> 16, host.version & 0xffff),
             is_compatible: host.is_compatible != 0,
-            features: features.take(host.feature_words as usize).collect(),
+            features: used(&host.features),
+            max_features: used(&host.max_features),
         })
     }
 

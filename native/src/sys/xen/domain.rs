@@ -9,7 +9,7 @@ use std::time::Duration;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::connection::{Connection, check};
-use super::library::{Handle, RawState};
+use super::library::{FEATURE_WORDS_MAX, Handle, RawState};
 use super::mapping::Mapping;
 
 /// Why a domain has shut down (`SHUTDOWN_*` in Xen's `sched.h`).
@@ -116,6 +116,18 @@ impl Domain {
     fn call(&self, function: unsafe extern "C" fn(Handle) -> c_int) -> io::Result<u32> {
         // SAFETY: the handle is open and attached, and the library's functions of this type need nothing else.
         check(unsafe { function(self.connection.handle) })
+    }
+
+    /// Sets the CPU features. The domain must never have run.
+    pub fn set_features(&self, words: &[u32]) -> io::Result<()> {
+        let mut padded = [0; FEATURE_WORDS_MAX];
+        let used = padded.get_mut(..words.len());
+        used.ok_or(io::ErrorKind::InvalidInput)?
+            .copy_from_slice(words);
+        let connection = &self.connection;
+        // SAFETY: the handle is open and attached, and the array has the length that the library reads.
+        check(unsafe { (connection.library.set_features)(connection.handle, padded.as_ptr()) })
+            .map(drop)
     }
 
     /// Queries the domain.

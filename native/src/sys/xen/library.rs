@@ -5,8 +5,9 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 /// The value of `kemari_xen_interface` that this file describes.
-const INTERFACE: u32 = 1;
-const FEATURE_WORDS_MAX: usize = 64;
+const INTERFACE: u32 = 2;
+/// The most words that a set of CPU features can have.
+pub const FEATURE_WORDS_MAX: usize = 64;
 
 /// A `struct connection *`.
 pub(super) type Handle = *mut c_void;
@@ -18,6 +19,7 @@ pub(super) struct RawHost {
     pub(super) is_compatible: u32,
     pub(super) feature_words: u32,
     pub(super) features: [u32; FEATURE_WORDS_MAX],
+    pub(super) max_features: [u32; FEATURE_WORDS_MAX],
 }
 
 /// `struct domain_state`.
@@ -70,6 +72,7 @@ functions! {
     suspend: unsafe extern "C" fn(Handle) -> c_int,
     resume: unsafe extern "C" fn(Handle, c_int) -> c_int,
     press_power_button: unsafe extern "C" fn(Handle) -> c_int,
+    set_features: unsafe extern "C" fn(Handle, *const u32) -> c_int,
     save: unsafe extern "C" fn(Handle, *mut u8, u32) -> c_int,
     save_capacity: unsafe extern "C" fn(Handle) -> c_int,
     load: unsafe extern "C" fn(Handle, *const u8, u32) -> c_int,

@@ -7,5 +7,5 @@ mod mapping;
 
 pub use self::connection::{Connection, HostInfo};
 pub use self::domain::{Domain, DomainState, LogRead, Shutdown};
-pub use self::library::Library;
+pub use self::library::{FEATURE_WORDS_MAX, Library};
 pub use self::mapping::Mapping;

@@ -7,7 +7,7 @@ mod pauses;
 mod postponement;
 mod run_control;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::{Duration, Instant};
 
@@ -15,6 +15,7 @@ use self::devices::Save;
 use self::pauses::Pauses;
 use self::postponement::Postponement;
 use super::device_model::Services;
+use super::features;
 use super::instance::Instance;
 use super::layout::Layout;
 use super::saved_state::StateCheck;
@@ -134,8 +135,12 @@ impl Guest {
 impl Vm for Guest {
     fn fingerprint(&self, spec: &Spec) -> Result<Fingerprint, GuestError> {
         let (host, machine) = (&self.instance.host, &spec.machine);
+        let words = match &self.spec.machine.xen_features[..] {
+            [] => &host.features,
+            adopted => adopted,
+        };
         let identity = Identity {
-            cpu_bits: feature_bits(&host.features),
+            cpu_bits: features::names(words),
             ..self.instance.qemu.identity.clone()
         };
         let mut print = fingerprint::of(machine, &spec.resource, Accel::Xen, &identity)
@@ -156,15 +161,6 @@ impl Vm for Guest {
     fn pid(&self) -> u32 {
         self.instance.qemu.child.id()
     }
-}
-
-/// Names each feature by its position in Xen's `cpufeatureset.h`.
-fn feature_bits(words: &[u32]) -> BTreeSet<String> {
-    let bits = words.iter().enumerate().flat_map(|(index, word)| {
-        let set = (0..u32::BITS).filter(move |bit| word >> bit & 1 == 1);
-        set.map(move |bit| format!("{index}*32+{bit}"))
-    });
-    bits.collect()
 }
 
 /// A secondary would need a second domain with the changed drive on the same RAM.
