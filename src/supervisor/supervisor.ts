@@ -79,7 +79,9 @@ export class Supervisor {
       this.#witness.armer.configure(values),
     );
     this.#stopper = new Stopper(parts, this.#state, this.#coordinator);
-    this.#sigterm = new SigtermWatch(parts, this.#state, (shutdownMs, mode) => this.stop(shutdownMs, mode));
+    this.#sigterm = new SigtermWatch(parts, this.#state, this.#coordinator, (shutdownMs, mode) =>
+      this.stop(shutdownMs, mode),
+    );
   }
 
   /** See {@link ResourceState.boot}. */

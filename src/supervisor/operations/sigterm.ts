@@ -4,6 +4,7 @@ import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { hasPendingSigterm } from '../../common/process-identity.js';
 import type { ShutdownMode } from '../../engine/power-off.js';
+import type { FencingCoordinator } from '../cluster/fencing-coordinator.js';
 import type { EngineSession } from '../process/engine-session.js';
 import type { ResourceState, SupervisorParts } from '../resource-state.js';
 import { valuesInEffect } from '../settings/values-in-effect.js';
@@ -13,12 +14,14 @@ type Stop = (shutdownMs: number, mode: ShutdownMode) => Promise<void>;
 export class SigtermWatch {
   readonly #parts: SupervisorParts;
   readonly #state: ResourceState;
+  readonly #coordinator: FencingCoordinator;
   readonly #stop: Stop;
   #result: Promise<boolean> | undefined;
 
-  constructor(parts: SupervisorParts, state: ResourceState, stop: Stop) {
+  constructor(parts: SupervisorParts, state: ResourceState, coordinator: FencingCoordinator, stop: Stop) {
     this.#parts = parts;
     this.#state = state;
+    this.#coordinator = coordinator;
     this.#stop = stop;
   }
 
@@ -39,8 +42,12 @@ export class SigtermWatch {
 
   async #end(session: EngineSession): Promise<boolean> {
     const engine = await session.status().catch(() => undefined);
+    const mayHaveReplica =
+      !engine ||
+      (['protected', 'frozen'].includes(engine.state) &&
+        !this.#coordinator.hasOutdateNotice(engine.generation));
     // A shutdown of the guest would end its replica too. After a kill, Pacemaker can promote that replica.
-    if (!this.#state.isStopRequested && (!engine || ['protected', 'frozen'].includes(engine.state))) {
+    if (!this.#state.isStopRequested && mayHaveReplica) {
       this.#state.abandon(new AgentError('engine-failed', 'the engine or QEMU received SIGTERM'));
       await this.#state.queue.run(() => Promise.resolve());
       return false;
