@@ -1,7 +1,8 @@
-import { mkdir, readdir, truncate, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, readdir, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
+import { initialState } from '../../src/state/durable-state.js';
 import { Host } from '../fixtures/host.js';
 
 const MIB = 1 << 20;
@@ -33,6 +34,31 @@ test('start deletes the dirty bitmap of a disk that is no longer replicated', as
   await writeFile(join(folder, 'vda.marks'), '');
   expect(await host.run('start')).toMatchObject({ code: 0 });
   expect(await readdir(folder)).not.toContain('vda.marks');
+});
+
+test.for([
+  ['has replaced its disk too', 'kemari-replaced-vm1', 'vda'],
+  ['has discarded its copy', 'kemari-inconsistent-vm1', 'true'],
+])('a replaced disk prevents a boot until the peer %s', async ([, attribute = '', value = '']) => {
+  const host = await Host.create();
+  await describeDisk(host, await image(host, 'vm1.img'));
+  const folder = host.paths.state_dir;
+  await mkdir(folder, { recursive: true });
+  const state = {
+    ...initialState('6f1c1d2e-3a4b-4c5d-8e6f-7a8b9c0d1e2f'),
+    generation: 5,
+    owner: 'n1',
+    sync: 'clean',
+  };
+  await writeFile(host.paths.state, JSON.stringify(state));
+  await copyFile('test/fixtures/released/0.1.0/n2/vda.marks', join(folder, 'vda.marks'));
+  await writeFile(join(folder, 'vda.lineage'), '0'.repeat(16));
+  await host.setAttribute('kemari-vm1-disk', 'n2', '4:n1:outdated:secondary');
+  expect(await host.run('start', { OCF_RESKEY_disk_mode: 'replicated' })).toMatchObject({ code: 0 });
+  expect(await host.attribute('master-vm1')).toBe('-INFINITY');
+  await host.setAttribute(attribute, 'n2', value);
+  await host.awaitScore('10');
+  expect(await host.attribute('kemari-replaced-vm1')).toBe('vda');
 });
 
 test('an unusable disk is reported with its name, path and remedy', async () => {

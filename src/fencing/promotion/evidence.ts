@@ -11,7 +11,7 @@ export interface BootEvidence {
   readonly rivals: readonly string[];
   /** The nodes with an unfinished resync or restore. Known only with boot_elsewhere. */
   readonly inconsistent: ReadonlySet<string>;
-  /** A replicated disk that was replaced or modified since this node last had the guest. */
+  /** A replicated disk that was replaced or modified since this node last had the guest, while a peer's copy is intact. */
   readonly replaced_disk?: string | undefined;
   /** A VM in boot_after that is not up. */
   readonly awaited_vm?: string | undefined;

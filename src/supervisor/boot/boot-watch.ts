@@ -12,7 +12,7 @@ import {
   setPrivateAttribute,
 } from '../../pacemaker/tools.js';
 import { inconsistencyAttribute, type NodeStates } from '../../state/attribute.js';
-import { findReplacedDisk, recordLineages } from '../../state/disk-lineage.js';
+import { findReplacedDisk, recordLineages, replacedAttribute } from '../../state/disk-lineage.js';
 import type { DurableState } from '../../state/durable-state.js';
 import { hasCandidate } from '../../state/durable-transition.js';
 import { isForced, readForcedBoot, writeForcedBoot, type ForcedBoot } from '../../state/forced-boot.js';
@@ -34,6 +34,7 @@ import {
   rivalsOf,
 } from './decide-first-start.js';
 import { decideRejoin, hasReplicas, peerInLaterEra, type Rejoin } from './decide-rejoin.js';
+import { hasIntactPeer } from './decide-replaced.js';
 import { LocalCandidate } from './local-candidate.js';
 
 /**
@@ -44,7 +45,7 @@ export class BootWatch {
   readonly #parts: LocalEngineParts;
   readonly #local: LocalCandidate;
   readonly #order: BootOrder;
-  readonly #attributes: Readonly<Record<'candidate' | 'record' | 'advice', AttributeReconciler>>;
+  readonly #attributes: Readonly<Record<'candidate' | 'record' | 'advice' | 'replaced', AttributeReconciler>>;
   /** Null until forced-boot.json has been read. */
   #record: ForcedBoot | undefined | null = null;
   #peers: NodeStates = new Map();
@@ -78,6 +79,7 @@ export class BootWatch {
       candidate: reconciler(candidateAttribute.name(launch.resource)),
       record: reconciler(forcedBootAttribute.name(launch.resource)),
       advice: reconciler(adviceAttribute.name(launch.resource)),
+      replaced: reconciler(replacedAttribute(launch.resource)),
     };
   }
 
@@ -133,12 +135,22 @@ export class BootWatch {
 
   async #findObstacles({ generation }: DurableState, peers: NodeStates) {
     const { launch, paths } = this.#parts;
-    if ([...peers.values()].some((one) => one?.role === 'primary' || one?.role === 'replica')) return {};
-    const hadGuest = launch.copies !== 'none' && generation > 0;
+    const isHeld = [...peers.values()].some((one) => one?.role === 'primary' || one?.role === 'replica');
+    const replaced =
+      !isHeld && launch.copies !== 'none' && generation > 0 ? await findReplacedDisk(paths) : undefined;
+    this.#publishReplaced(replaced);
+    if (isHeld) return {};
+    const names = replaced === undefined ? [] : [inconsistencyAttribute, replacedAttribute];
+    const marked = await Promise.all(names.map((name) => queryAttributes(name(launch.resource))));
+    const unusable = new Set(marked.flatMap((values) => [...values.keys()]));
     return {
-      replaced_disk: hadGuest ? await findReplacedDisk(paths) : undefined,
+      replaced_disk: hasIntactPeer(peers, unusable) ? replaced : undefined,
       awaited_vm: await this.#order.awaited(),
     };
+  }
+
+  #publishReplaced(disk: string | undefined): void {
+    if (this.#parts.launch.copies !== 'none') this.#attributes.replaced.want(disk ?? null);
   }
 
   /** The disks are the guest's while it runs here, and while its replica is complete. */
@@ -173,6 +185,7 @@ export class BootWatch {
     try {
       if (engine.state === 'empty') await this.#yieldToChoice();
       else if (!hasCandidate(stateStore.known())) this.#local.cancel();
+      if (engine.state !== 'empty') this.#publishReplaced(undefined);
       const durable = stateStore.known();
       if (engine.state === 'protected') await this.#endDiscard(engine.peer.node);
       const rejoin = this.#rejoin(durable);
@@ -272,9 +285,11 @@ export class BootWatch {
   /** Withdraws the advice, and a permit that would not notice a later change of the disks. Never throws. */
   async stop(): Promise<void> {
     this.#local.cancel();
-    this.#attributes.advice.want(null);
+    const { advice, replaced } = this.#attributes;
+    advice.want(null);
+    this.#publishReplaced(undefined);
     if (this.#hasPermitted) await this.#revokePermits().catch(() => undefined);
-    await this.#attributes.advice.settle(limits.cluster_tool_ms);
+    await Promise.all([advice, replaced].map((attribute) => attribute.settle(limits.cluster_tool_ms)));
   }
 
   #firstStart(durable: DurableState) {

@@ -66,29 +66,41 @@ test('a replicated disk moves under a running guest, although one node gets a st
   expect(await guest.coldBoots()).toBe(1);
 });
 
-test('the guest boots from a stale copy of a replicated disk only after force-boot', async () => {
+/** Shuts the guest down and returns the node that has its newest data. */
+async function disable(): Promise<string> {
+  await run('pcs resource disable vm1-clone --wait');
+  const read = async (node: string) =>
+    JSON.parse(await shell(guest, node, 'cat /var/lib/kemari/vm1/state.json')) as {
+      generation: number;
+      owner: string;
+    };
+  const states = await Promise.all(guest.lab.nodes.map(read));
+  return states.reduce((one, other) => (other.generation > one.generation ? other : one)).owner;
+}
+
+test('the guest does not boot from a stale copy while the other node has its disk', async () => {
   await guest.protected();
   for (const node of guest.lab.nodes) await shell(guest, node, `cp ${NEW} ${STALE}`);
   const entries = await write();
-  const switchTo = async (path: string) => {
-    for (const node of guest.lab.nodes) await shell(guest, node, useImage(path, 'qcow2'));
-  };
   const boots = await guest.coldBoots();
-  await run('pcs resource disable vm1-clone --wait');
-  await switchTo(STALE);
+  const owner = await disable();
+  await shell(guest, owner, useImage(STALE, 'qcow2'));
   await run('pcs resource enable vm1-clone');
   await awaitReason(guest, 'n1', 'was replaced or modified outside Kemari');
   expect(await guest.coldBoots()).toBe(boots);
-  await switchTo(NEW);
+  await shell(guest, owner, useImage(NEW, 'qcow2'));
   await run('pcs resource restart vm1-clone');
   await expectEntries(entries);
+});
 
-  await run('pcs resource disable vm1-clone --wait');
-  await switchTo(STALE);
+test('a replicated disk moves on both nodes while the guest is stopped', async () => {
+  const entries = await write();
+  await disable();
+  for (const node of guest.lab.nodes)
+    await shell(guest, node, `qemu-img convert -O raw ${NEW} ${OLD}; ${useImage(OLD, 'raw')}`);
   await run('pcs resource enable vm1-clone');
-  await follow(guest, await awaitReason(guest, 'n1', 'was replaced or modified outside Kemari'));
   await follow(guest, await awaitReason(guest, 'n1', 'kemari invalidate'));
-  await guest.protected();
+  await expectEntries(entries);
 });
 
 test('a shared disk moves while the guest is stopped, and the comparison rejects a stale copy', async () => {
