@@ -77,17 +77,13 @@ export class ProtectedGuest {
   }
 
   /** Like `create`, for the database guest. A replicated disk starts empty on all nodes but the first. */
-  async createWithDatabases(
-    disk_mode: DiskMode,
-    parameters: Parameters = {},
-    memory_mib = 512,
-  ): Promise<void> {
+  async createWithDatabases(disk_mode: DiskMode): Promise<void> {
     const source = DATABASES[disk_mode];
     const [first = '', ...others] = this.lab.machines;
     await this.lab.node(first).run(['cp', '--sparse=always', SYSTEM_IMAGE, source]);
     if (disk_mode === 'replicated')
       for (const node of others) await this.lab.node(node).run(['truncate', '-s', SYSTEM_SIZE, source]);
-    await this.create({ disk: { source, has_system: true }, memory_mib }, { disk_mode, ...parameters });
+    await this.create({ disk: { source, has_system: true }, memory_mib: 512 }, { disk_mode });
   }
 
   /** Waits until the guest is protected and returns the name of the primary. */
