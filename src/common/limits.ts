@@ -176,10 +176,13 @@ export const limits = {
   announce_ms: 2_000,
   /** Age at which a network fault moves the guest. It exceeds the time that the other node needs to publish the same fault. */
   network_grace_ms: 1_500,
-  /** First and longest time that a link must stay up after a fault, and the time without a fault that resets the doubling. */
+  /** The time that a link must stay up after its first fault, and the further time without a fault that ends the doubling. */
   network_hold_ms: 10_000,
-  network_hold_max_ms: 40_000,
   network_forget_ms: 300_000,
+  /** Age at which a network fault moves the guest even to a link that is in its hold time. */
+  network_stays_down_ms: 40_000,
+  /** Silence of the primary after which a secondary stops refusing moves, because a failover may follow. */
+  network_silence_ms: 750,
   /** How long after a change of the network each tick queries the peer's. Then the intervals for a fault and an isolated bridge. */
   network_fast_for_ms: 10_000,
   network_poll_ms: 3_000,

@@ -54,8 +54,9 @@ export type Drive = v.InferOutput<typeof drive>;
 
 const portStatus = v.object({
   device: v.string(),
-  /** `isolated`: the port is attached, but its bridge or one of its VLANs has no uplink. */
-  state: v.picklist(['up', 'isolated', 'down']),
+  /** `isolated`: the port is attached, but has no uplink. `partial`: that is true of `missing_vlans` of its VLANs. */
+  state: v.picklist(['up', 'partial', 'isolated', 'down']),
+  missing_vlans: v.optional(count, 0),
   reason: v.nullable(v.string()),
   /** The time since the state changed or the port was attached again, and the number of such changes. */
   unchanged_ms: count,

@@ -1,5 +1,7 @@
 //! Follows a port's bridge or host interface down to the real links. Pure.
 
+use std::cmp::Reverse;
+
 use super::links::{Link, Links, VlanRange};
 
 /// Whether frames can leave this host. A later variant is better.
@@ -9,11 +11,10 @@ pub(super) enum Reach {
     Down(String),
     /// No uplink is configured. That may be intended.
     Isolated(String),
+    /// This number of the port's VLANs has no uplink, and the others work.
+    Partial(Reverse<usize>, String),
     Up,
 }
-
-/// The devices that tests and tunnels use as uplinks, but that also connect containers. They count only without any other uplink.
-const SECOND_CHOICE: [&str; 2] = ["veth", "vxlan"];
 
 /// The reach of a device and of everything below it. The kernel forbids loops between stacked devices.
 pub(super) fn of_device(links: &Links, device: &Link) -> Reach {
@@ -56,22 +57,29 @@ pub(super) fn of_bridge_port(links: &Links, tap: &Link, bridge: &Link) -> Reach 
         of_ports(links, &format!("VLAN {vlan} of {name}"), &members)
     };
     let vlans = links.vlans_of(tap).iter().flat_map(VlanRange::ids);
-    vlans.map(of_vlan).min().unwrap_or(Reach::Up)
+    let (working, others): (Vec<Reach>, Vec<Reach>) =
+        vlans.map(of_vlan).partition(|reach| *reach == Reach::Up);
+    let missing = Reverse(others.len());
+    match others.into_iter().min() {
+        Some(Reach::Isolated(reason)) if !working.is_empty() => Reach::Partial(missing, reason),
+        worst => worst.unwrap_or(Reach::Up),
+    }
 }
 
 /// The reach of a switch with these ports. One working uplink suffices.
 pub(super) fn of_ports(links: &Links, switch: &str, ports: &[&Link]) -> Reach {
-    let (second, first): (Vec<&Link>, Vec<&Link>) = (ports.iter())
+    let uplinks: Vec<&Link> = (ports.iter().copied())
         .filter(|port| !is_local(port))
-        .partition(|port| SECOND_CHOICE.contains(&port.kind()));
-    any_of(links, if first.is_empty() { &second } else { &first })
-        .unwrap_or_else(|| Reach::Isolated(format!("{switch} has no uplink")))
+        .collect();
+    any_of(links, &uplinks).unwrap_or_else(|| Reach::Isolated(format!("{switch} has no uplink")))
 }
 
-/// Whether the port leads to a guest or to nothing. Xen names a guest's port `vifDOMAIN.NUMBER`.
+/// Whether the port leads to a guest, a container or nothing. Xen names a guest's port `vifDOMAIN.NUMBER`. A veth device is an
+/// uplink only on a node that is itself a container, where it has the name of a NIC.
 fn is_local(port: &Link) -> bool {
     match port.kind() {
         "" => port.ifname.starts_with("vif"),
+        "veth" => !port.ifname.starts_with("eth"),
         kind => ["tun", "dummy"].contains(&kind),
     }
 }
@@ -130,6 +138,7 @@ mod tests {
         match reach {
             Reach::Down(reason) => reason,
             Reach::Isolated(reason) => format!("isolated: {reason}"),
+            Reach::Partial(Reverse(missing), reason) => format!("{missing} missing: {reason}"),
             Reach::Up => "up".to_owned(),
         }
     }
@@ -154,6 +163,7 @@ mod tests {
                 "eth3 has no carrier",
             ),
             ("eth0", ISOLATED),
+            ("veth7a:veth in br0", ISOLATED),
             ("vnet0:tun in br0 unplugged, dummy0:dummy in br0", ISOLATED),
             (
                 "bond0:bond in br0, eth0 in bond0 unplugged, eth1 in bond0",
@@ -215,6 +225,10 @@ mod tests {
             (json!([{"vlan": 20, "flags": ["PVID"]}, {"vlan": 25}]), "up"),
             (
                 json!([{"vlan": 25, "vlanEnd": 26}]),
+                "1 missing: VLAN 26 of br0 has no uplink",
+            ),
+            (
+                json!([{"vlan": 26}]),
                 "isolated: VLAN 26 of br0 has no uplink",
             ),
             (

@@ -3,6 +3,7 @@
 //! A thread inspects the ports when the kernel reports a change of any link. It runs no tool while nothing changes, except for
 //! Open vSwitch, whose database sends no such report.
 
+use std::cmp::Reverse;
 use std::io;
 use std::os::fd::AsFd;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -28,7 +29,9 @@ use crate::wake::Wake;
 pub enum PortState {
     /// An uplink works.
     Up,
-    /// The port is attached, but its bridge or one of its VLANs has no uplink.
+    /// Some of the port's VLANs have a working uplink, and the others have none.
+    Partial,
+    /// The port is attached, but has no uplink.
     Isolated,
     /// The port is not attached, or no uplink works.
     Down,
@@ -42,6 +45,8 @@ pub struct PortStatus {
     pub device: String,
     /// The result of the last inspection.
     pub state: PortState,
+    /// The number of VLANs without an uplink, in the state `partial`.
+    pub missing_vlans: usize,
     /// Why the port is not up.
     pub reason: Option<String>,
     /// Milliseconds since the state changed or the port was attached again.
@@ -67,10 +72,11 @@ impl Report {
 
     /// Call this in the order of the interfaces.
     fn record(&self, number: usize, device: &str, reach: Reach, is_reconnected: bool) {
-        let (state, reason) = match reach {
-            Reach::Up => (PortState::Up, None),
-            Reach::Isolated(reason) => (PortState::Isolated, Some(reason)),
-            Reach::Down(reason) => (PortState::Down, Some(reason)),
+        let (state, missing_vlans, reason) = match reach {
+            Reach::Up => (PortState::Up, 0, None),
+            Reach::Partial(Reverse(missing), reason) => (PortState::Partial, missing, Some(reason)),
+            Reach::Isolated(reason) => (PortState::Isolated, 0, Some(reason)),
+            Reach::Down(reason) => (PortState::Down, 0, Some(reason)),
         };
         let mut ports = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let Some((status, changed_at)) = ports.get_mut(number) else {
@@ -78,13 +84,14 @@ impl Report {
             let status = PortStatus {
                 device,
                 state,
+                missing_vlans,
                 reason,
                 unchanged_ms,
                 changes,
             };
             return ports.push((status, Instant::now()));
         };
-        if status.state != state || is_reconnected {
+        if (status.state, status.missing_vlans) != (state, missing_vlans) || is_reconnected {
             tracing::info!(
                 device,
                 ?state,
@@ -94,7 +101,7 @@ impl Report {
             );
             (status.changes, *changed_at) = (status.changes + 1, Instant::now());
         }
-        (status.state, status.reason) = (state, reason);
+        (status.state, status.missing_vlans, status.reason) = (state, missing_vlans, reason);
     }
 }
 

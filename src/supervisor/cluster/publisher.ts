@@ -116,7 +116,7 @@ export class Publisher {
   /**
    * Updates all attributes from the last engine status. Does nothing until state.json is loaded.
    * @param mayRun the engine has failed, but its guest may still be running
-   * @param isCibHeld only the private attributes may change, and a score that keeps the only copy running
+   * @param isCibHeld only the private attributes may change, and a score that keeps the only copy running or promotable
    */
   publish(phase: Phase, engine: EngineStatus | undefined, mayRun = false, isCibHeld = false): void {
     const { launch, stateStore, score, disk, inconsistency, generation, shown, network } = this.#parts;
@@ -133,14 +133,14 @@ export class Publisher {
       peer_disks: this.#peerStates,
       state_writable: stateStore.writable,
       host_trouble: this.hostWarning !== null,
-      network: alive ? this.#networkWatch.stance(alive) : 'none',
+      network: alive && !isCibHeld ? this.#networkWatch.stance(alive) : 'none',
       boot_elsewhere: launch.boot_elsewhere,
       blank_disks,
       ...stores,
       boot: this.#bootWatch.evidence,
     });
-    const isBannedPrimary = score.wanted === BANNED && runsGuest(alive?.state);
-    if (!isCibHeld || this.#topScoreNeed === 'urgent' || isBannedPrimary)
+    const liftsBan = score.wanted === BANNED && (runsGuest(alive?.state) || alive?.state === 'in-sync');
+    if (!isCibHeld || this.#topScoreNeed === 'urgent' || liftsBan)
       score.want(scoreAttributeValue(wanted, alive?.state, this.#topScoreNeed !== 'none'));
     const role = mayRun ? 'primary' : roleOf(alive);
     if (alive && launch.copies !== 'none') inconsistency.want(alive.half_copies ? 'true' : null);

@@ -1,9 +1,13 @@
 import { limits } from '../../common/limits.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { READY_SCORE } from '../../fencing/promotion/score.js';
+import { protectionAttribute } from '../../pacemaker/cluster-status.js';
 import { promotionObstacle } from '../../pacemaker/obstacles.js';
-import { queryAttributes, clusterStatus } from '../../pacemaker/tools.js';
+import { queryAttribute, queryAttributes, clusterStatus } from '../../pacemaker/tools.js';
 import { scoreAttribute } from '../../state/attribute.js';
+import { BANNED } from '../cluster/score-attribute.js';
+import { isNetworkReason } from '../network/decide-network.js';
+import { parseCondition } from './condition.js';
 
 /** Whether disk I/O is stalled. An I/O error is a response, so it does not count. */
 export function disksHang({
@@ -17,6 +21,18 @@ export function disksHang({
 /** Whether the other copy of a replicated disk could still hide a failed read from the guest. */
 export function readAwaitsFailover(engine: Pick<EngineStatus, 'state' | 'disks_unreadable'>): boolean {
   return engine.disks_unreadable && engine.state === 'protected';
+}
+
+/** A replica that refuses moves because of its network lifts that ban for a failover. It reports any other problem first. */
+async function readyPeer(resource: string, me: string): Promise<string | undefined> {
+  for (const [node, score] of await queryAttributes(scoreAttribute(resource))) {
+    if (node === me) continue;
+    if (Number(score) >= READY_SCORE) return node;
+    if (score !== BANNED) continue;
+    const condition = parseCondition(await queryAttribute(protectionAttribute(resource), node));
+    if (condition?.name === 'unready' && isNetworkReason(condition.reason ?? '')) return node;
+  }
+  return undefined;
 }
 
 /**
@@ -33,8 +49,7 @@ export async function diskFailoverTarget(
   if (state !== 'protected' && state !== 'frozen') return undefined;
   const isStuck = disks_wait_ms >= (disks_refuse ? limits.disk_errors_ms : limits.guest_disks_ms);
   if (!isStuck && !readAwaitsFailover(engine)) return undefined;
-  const scores = await queryAttributes(scoreAttribute(resource));
-  const target = [...scores].find(([other, score]) => other !== node && Number(score) >= READY_SCORE)?.[0];
+  const target = await readyPeer(resource, node);
   if (isStuck || target === undefined) return target;
   // A guest survives a read error, so it must not end unless its replica takes over.
   return promotionObstacle(await clusterStatus(), resource, target) ? undefined : target;

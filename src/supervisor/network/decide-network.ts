@@ -2,13 +2,17 @@
 import { limits } from '../../common/limits.js';
 import type { PortStatus } from '../../engine/messages.js';
 
-/** `recovering`: the port is up again after a fault, but has not yet stayed up for its hold time. */
-const linkStates = ['up', 'recovering', 'isolated', 'down'] as const;
-export type LinkState = (typeof linkStates)[number];
+/**
+ * `recovering`: the port has improved after a fault, but its hold time has not passed. `partial:N`: N of its VLANs have no
+ * uplink, and the others work.
+ */
+export type LinkState = 'up' | 'recovering' | `partial:${number}` | 'isolated' | 'down';
 
 /** One interface on this node. */
-export interface Link extends Omit<PortStatus, 'state' | 'changes'> {
+export interface Link extends Pick<PortStatus, 'device' | 'reason' | 'unchanged_ms'> {
   readonly state: LinkState;
+  /** The state without the changes that are too recent to count. */
+  readonly settled: LinkState;
 }
 
 /** The peer's state of each interface. Undefined if it reports none, as release 0.3.0 does. */
@@ -19,46 +23,65 @@ export function formatLinks(links: readonly Link[]): string {
   return links.map(({ state }) => state).join(',');
 }
 
-export function parseLinks(value: string | undefined): PeerLinks {
-  const states = value?.split(',').map((word) => linkStates.find((state) => state === word));
-  return states?.every((state) => state !== undefined) ? states : undefined;
+function isLinkState(word: string): word is LinkState {
+  return /^(?:up|recovering|partial:\d{1,4}|isolated|down)$/.test(word);
 }
 
-/** How well an interface serves a guest that runs on the node, and one that would move there. */
-const AS_SOURCE = { up: 2, recovering: 2, isolated: 1, down: 0 } as const;
-const AS_TARGET = { ...AS_SOURCE, recovering: 0 } as const;
+export function parseLinks(value: string | undefined): PeerLinks {
+  const words = value?.split(',');
+  return words?.every(isLinkState) ? words : undefined;
+}
 
-/** A bridge without an uplink is a fault only if the peer's bridge has one. */
+/** Higher than any number of VLANs. */
+const FULL_RANK = 10_002;
+
+/** How well an interface serves a guest that runs on its node. */
+export function rankOf(state: LinkState): number {
+  if (state === 'down') return 0;
+  return state === 'isolated' ? 1 : FULL_RANK - Number(state.split(':')[1] ?? 0);
+}
+
+/** A missing uplink is a fault only if the peer has one. */
 function isLost({ state }: Link, peer: LinkState | undefined): boolean {
-  return state === 'down' || (state === 'isolated' && (peer === 'up' || peer === 'recovering'));
+  return state === 'down' || rankOf(state) < rankOf(peer ?? state);
 }
 
 export const UNREACHABLE_REASON = 'the guest is unreachable';
+const WOULD_BE_UNREACHABLE = 'the guest would be unreachable';
 export const RECOVERING_REASON = 'must stay up for a while before the guest moves here';
 
 /** Why the guest is unreachable on this node, or why it should not move here. */
 export function networkProblem(links: readonly Link[], peer: PeerLinks, runsGuest: boolean): string | null {
   const lost = links.find((link, at) => isLost(link, peer?.[at]));
-  const effect = runsGuest ? UNREACHABLE_REASON : 'the guest would be unreachable';
+  const effect = runsGuest ? UNREACHABLE_REASON : WOULD_BE_UNREACHABLE;
   if (lost) return `${effect} on ${lost.device}: ${lost.reason ?? lost.state}`;
   const recovering = runsGuest ? undefined : links.find(({ state }) => state === 'recovering');
   return recovering ? `the network of ${recovering.device} has returned, and ${RECOVERING_REASON}` : null;
 }
 
-/** Whether a switchover to this secondary could cost the guest an interface. */
+/** Whether {@link networkProblem} has given a secondary this reason. */
+export function isNetworkReason(reason: string): boolean {
+  return reason.startsWith(WOULD_BE_UNREACHABLE) || reason.endsWith(RECOVERING_REASON);
+}
+
+/** Whether a switchover to this secondary could cost the guest a network. */
 export function isWorseThanPrimary(links: readonly Link[], primary: PeerLinks): boolean {
-  return links.some(
-    ({ state }, at) => AS_TARGET[state] < AS_SOURCE[primary?.[at] ?? (state === 'isolated' ? state : 'up')],
-  );
+  return links.some(({ state, settled }, at) => {
+    const assumed = state === 'down' ? 'up' : state;
+    return rankOf(settled) < rankOf(primary?.[at] ?? assumed);
+  });
 }
 
 /**
- * Whether a switchover from this primary restores an interface and costs none. A fault counts only after the grace time,
- * in which the secondary reports a fault that both nodes share.
+ * Whether a switchover from this primary restores a network and costs none. A fault counts only after the grace time, in
+ * which the secondary reports a fault that both nodes share. A link that flaps is better than one that stays down.
  */
 export function isSecondaryBetter(links: readonly Link[], secondary: PeerLinks): boolean {
-  const costsNone = links.every(({ state }, at) => AS_TARGET[secondary?.[at] ?? 'down'] >= AS_SOURCE[state]);
-  const restores = (link: Link, at: number) =>
-    secondary?.[at] === 'up' && isLost(link, 'up') && link.unchanged_ms >= limits.network_grace_ms;
-  return costsNone && links.some(restores);
+  const gains = links.map(({ state, unchanged_ms }, at) => {
+    const there = secondary?.[at] ?? 'down';
+    const staysDown = state === 'down' && unchanged_ms >= limits.network_stays_down_ms;
+    const gain = rankOf(there === 'recovering' && !staysDown ? 'down' : there) - rankOf(state);
+    return there === 'isolated' || unchanged_ms < limits.network_grace_ms ? Math.min(gain, 0) : gain;
+  });
+  return gains.every((gain) => gain >= 0) && gains.some((gain) => gain > 0);
 }

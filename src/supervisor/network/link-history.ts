@@ -1,24 +1,29 @@
 import { limits } from '../../common/limits.js';
 import type { PortStatus } from '../../engine/messages.js';
-import type { Link } from './decide-network.js';
+import { rankOf, type Link, type LinkState } from './decide-network.js';
 
 /**
- * Damps a link that flaps. After a fault that could have moved the guest, the port is `recovering` until it has stayed up
- * for a hold time. Each further fault doubles that time.
+ * Damps a link that flaps. A fault counts after the grace time, and an improvement after a hold time. Each further fault
+ * doubles that time.
  */
 export class LinkHistory {
   #faults = 0;
-  #isFaulty = false;
-  #isHeld = false;
+  /** The last state that outlasted the grace time. */
+  #lasting: LinkState = 'up';
+  #settled: LinkState = 'up';
 
-  see({ device, state, reason, unchanged_ms }: PortStatus): Link {
-    const isFaulty = state !== 'up' && unchanged_ms >= limits.network_grace_ms;
-    if (isFaulty && !this.#isFaulty) this.#faults += 1;
-    this.#isFaulty = isFaulty;
-    const hold_ms = Math.min(limits.network_hold_ms * 2 ** (this.#faults - 1), limits.network_hold_max_ms);
-    if (isFaulty) this.#isHeld = true;
-    else if (state === 'up' && unchanged_ms >= hold_ms) this.#isHeld = false;
-    if (state === 'up' && unchanged_ms >= limits.network_forget_ms) this.#faults = 0;
-    return { device, reason, unchanged_ms, state: state === 'up' && this.#isHeld ? 'recovering' : state };
+  see({ device, reason, unchanged_ms, ...port }: PortStatus): Link {
+    const state: LinkState = port.state === 'partial' ? `partial:${port.missing_vlans}` : port.state;
+    const rank = rankOf(state);
+    if (unchanged_ms >= limits.network_grace_ms) {
+      if (rank < rankOf(this.#lasting)) this.#faults += 1;
+      this.#lasting = state;
+      const hold_ms = limits.network_hold_ms * 2 ** (this.#faults - 1);
+      if (rank < rankOf(this.#settled) || unchanged_ms >= hold_ms) this.#settled = state;
+      if (state !== 'down' && unchanged_ms >= hold_ms + limits.network_forget_ms) this.#faults = 0;
+    }
+    const settled = this.#settled;
+    const isRecovering = state !== 'isolated' && rank > rankOf(settled);
+    return { device, reason, unchanged_ms, settled, state: isRecovering ? 'recovering' : state };
   }
 }

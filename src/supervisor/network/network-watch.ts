@@ -4,6 +4,7 @@ import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { READY_SCORE, YIELDING_SCORE, type NetworkStance } from '../../fencing/promotion/score.js';
+import { statusAttribute } from '../../pacemaker/cluster-status.js';
 import { promotionScores } from '../../pacemaker/promotion-scores.js';
 import { queryAttributes } from '../../pacemaker/tools.js';
 import { networkAttribute, scoreAttribute } from '../../state/attribute.js';
@@ -63,6 +64,7 @@ export class NetworkWatch {
   /** Without a live sync link, the network does not affect the score: the other node cannot take or keep the guest. */
   stance({ state, peer }: Engine): NetworkStance {
     if (!peer.connected || peer.silent) return 'none';
+    if (state === 'in-sync' && peer.silence_ms >= limits.network_silence_ms) return 'none';
     if (state === 'in-sync') return isWorseThanPrimary(this.#links, this.#peer) ? 'refuse' : 'none';
     return state === 'protected' ? this.#request : 'none';
   }
@@ -134,8 +136,11 @@ export class NetworkWatch {
    */
   async #chooseRequest(target: string): Promise<Request> {
     const { resource, node } = this.#launch;
-    const published = await queryAttributes(scoreAttribute(resource));
-    if (published.get(target) !== String(READY_SCORE)) return 'none';
+    const [published, statuses] = await Promise.all([
+      queryAttributes(scoreAttribute(resource)),
+      queryAttributes(statusAttribute(resource)),
+    ]);
+    if (published.get(target) !== String(READY_SCORE) || statuses.get(target) !== 'in sync') return 'none';
     // The low score does not appear while Corosync has lost the other node.
     const own = published.get(node);
     if (this.#request === 'none' || (own !== String(YIELDING_SCORE) && own !== BANNED)) return 'yield';

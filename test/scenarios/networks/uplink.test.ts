@@ -1,4 +1,5 @@
 // Faults of the guest's network on one cluster. The interface has a filter, so each engine has an nft process.
+// Each fault doubles a node's hold time until its instance restarts. The order of the tests keeps that time short.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, expect, test } from 'vitest';
 import {
@@ -30,6 +31,9 @@ useProtectedGuest(() => guest);
 
 const shell = (node: string, line: string) => guest.lab.node(node).run(['sh', '-ec', line]);
 const awaitCheck = (node: string) => shell(node, 'kemari status --check --wait --timeout 90');
+
+const awaitRefusal = (node: string) =>
+  expect.poll(() => shell(node, `attrd_updater -Q -n master-${RESOURCE}`), WAIT).toContain('-INFINITY');
 
 /** Waits until `kemari status --check` fails with this text. */
 async function expectFailedCheck(node: string, text: string): Promise<void> {
@@ -75,6 +79,7 @@ test('a secondary without a carrier refuses a move, but survives the primary', a
   await cutUplink(guest.lab, secondary);
   for (const node of [primary, secondary])
     await expectFailedCheck(node, `would be unreachable ${NO_CARRIER}`);
+  await awaitRefusal(secondary);
   const metrics = await shell(secondary, 'kemari metrics');
   for (const name of ['network_up', 'vm_protected']) expect(metrics).toContain(`kemari_${name}{vm="vm1"} 0`);
   expect((await guest.lab.exec(primary, moveCommand(RESOURCE, secondary))).stderr).toContain(
@@ -86,6 +91,40 @@ test('a secondary without a carrier refuses a move, but survives the primary', a
   await restoreUplink(guest.lab, secondary);
   await traffic.answered(50);
   expect(await guest.coldBoots()).toBe(1);
+});
+
+test('the loss of the link outweighs a preference, but neither maintenance mode nor a ban', async () => {
+  const { primary, secondary, traffic, actions } = await begin();
+  const clone = `${RESOURCE}-clone`;
+  await shell(primary, `pcs constraint location add home ${clone} ${primary} INFINITY`);
+  await shell(primary, 'pcs property set maintenance-mode=true');
+  await cutUplink(guest.lab, primary);
+  await sleep(QUIET_MS);
+  await shell(
+    primary,
+    `pcs resource ban ${clone} ${secondary} --promoted; pcs property set maintenance-mode=false`,
+  );
+  await sleep(QUIET_MS);
+  expect(await actions.list()).toEqual([]);
+  await expectSwitchover(secondary, () => shell(primary, `crm_resource --clear --resource ${clone}`));
+  await traffic.answered(50);
+  await sleep(QUIET_MS);
+  expect(await actions.list()).toEqual([`demote ${primary}`, `promote ${secondary}`]);
+  await restoreUplink(guest.lab, primary);
+  await guest.promotedOn(primary, WAIT.timeout);
+  await traffic.answered(50);
+  await shell(primary, 'pcs constraint remove home');
+});
+
+test('a secondary without a carrier takes over from a primary that enters standby', async () => {
+  const { primary, secondary, traffic } = await begin();
+  await cutUplink(guest.lab, secondary);
+  await awaitRefusal(secondary);
+  await shell(primary, `pcs node standby ${primary}`);
+  await guest.promotedOn(secondary);
+  await restoreUplink(guest.lab, secondary);
+  await traffic.answered(50);
+  await shell(secondary, `crm_resource --wait; pcs node unstandby ${primary}`);
 });
 
 test('nothing moves while both nodes have lost the link, or while it flaps', async () => {
@@ -126,27 +165,14 @@ test('each engine repairs its port and its filter, and the guest survives a powe
   await traffic.answered(50);
 });
 
-test('the loss of the link outweighs a preference, but neither maintenance mode nor a ban', async () => {
-  const { primary, secondary, traffic, actions } = await begin();
-  const clone = `${RESOURCE}-clone`;
-  await shell(primary, `pcs constraint location add home ${clone} ${primary} INFINITY`);
-  await shell(primary, 'pcs property set maintenance-mode=true');
-  await cutUplink(guest.lab, primary);
-  await sleep(QUIET_MS);
-  await shell(
-    primary,
-    `pcs resource ban ${clone} ${secondary} --promoted; pcs property set maintenance-mode=false`,
-  );
-  await sleep(QUIET_MS);
+test('a primary that loses its uplink together with the sync link keeps the guest', async () => {
+  const { primary, traffic, actions } = await begin();
+  const networks = ['lan', 'sync'] as const;
+  await Promise.all(networks.map((network) => guest.lab.power.cut(primary, network)));
+  await guest.state(primary, ['solo']);
+  await Promise.all(networks.map((network) => guest.lab.power.uncut(primary, network)));
+  await traffic.answered(50);
   expect(await actions.list()).toEqual([]);
-  await expectSwitchover(secondary, () => shell(primary, `crm_resource --clear --resource ${clone}`));
-  await traffic.answered(50);
-  await sleep(QUIET_MS);
-  expect(await actions.list()).toEqual([`demote ${primary}`, `promote ${secondary}`]);
-  await restoreUplink(guest.lab, primary);
-  await guest.promotedOn(primary);
-  await traffic.answered(50);
-  await shell(primary, 'pcs constraint remove home');
 });
 
 test('a bridge without an uplink is a fault only if the other node has one', async () => {
@@ -161,14 +187,4 @@ test('a bridge without an uplink is a fault only if the other node has one', asy
   for (const node of [secondary, primary]) await uplink(node, `master ${GUEST_BRIDGE}`);
   await traffic.answered(50);
   expect(await actions.list()).toEqual([`demote ${primary}`, `promote ${secondary}`]);
-});
-
-test('a primary that loses its uplink together with the sync link keeps the guest', async () => {
-  const { primary, traffic, actions } = await begin();
-  const networks = ['lan', 'sync'] as const;
-  await Promise.all(networks.map((network) => guest.lab.power.cut(primary, network)));
-  await guest.state(primary, ['solo']);
-  await Promise.all(networks.map((network) => guest.lab.power.uncut(primary, network)));
-  await traffic.answered(50);
-  expect(await actions.list()).toEqual([]);
 });

@@ -9,8 +9,15 @@ import {
 } from '../../../src/supervisor/network/decide-network.js';
 import { LinkHistory } from '../../../src/supervisor/network/link-history.js';
 
+const PORT = { device: 'k0', missing_vlans: 0, reason: null, changes: 0 };
 const links = (value: string, unchanged_ms = 2000): Link[] =>
-  (parseLinks(value) ?? []).map((state, at) => ({ device: `k${at}`, state, reason: 'why', unchanged_ms }));
+  (parseLinks(value) ?? []).map((state, at) => ({
+    device: `k${at}`,
+    state,
+    settled: state === 'recovering' ? 'down' : state,
+    reason: 'why',
+    unchanged_ms,
+  }));
 
 test.each<[primary: string, secondary: string, moves: boolean, refuses: boolean]>([
   ['up', 'up', false, false],
@@ -25,6 +32,10 @@ test.each<[primary: string, secondary: string, moves: boolean, refuses: boolean]
   ['recovering', 'up', false, false],
   ['up', 'recovering', false, true],
   ['recovering', 'down', false, true],
+  ['down', 'partial:1', true, false],
+  ['partial:1', 'partial:1', false, false],
+  ['partial:1', 'partial:2', false, true],
+  ['partial:1', 'isolated', false, true],
   ['down,up', 'up,down', false, true],
   ['down,down', 'up,down', true, false],
   ['up,down', 'up,down', false, false],
@@ -35,7 +46,7 @@ test.each<[primary: string, secondary: string, moves: boolean, refuses: boolean]
 });
 
 test('a guest that moves for its network is accepted, and never moves straight back', () => {
-  const states = ['up', 'recovering', 'isolated', 'down'];
+  const states = ['up', 'recovering', 'partial:1', 'partial:2', 'isolated', 'down'];
   const nodes = states.flatMap((first) => states.map((second) => `${first},${second}`));
   for (const from of nodes)
     for (const to of nodes.filter((one) => isSecondaryBetter(links(from), parseLinks(one)))) {
@@ -52,6 +63,25 @@ test('a brief fault and a peer without a report move nothing', () => {
   expect(isWorseThanPrimary(links('isolated'), undefined)).toBe(false);
 });
 
+test('a link that stays down yields to one that is in its hold time', () => {
+  expect(isSecondaryBetter(links('down', 40_000), ['recovering'])).toBe(true);
+  expect(isWorseThanPrimary(links('recovering'), ['down'])).toBe(false);
+});
+
+test('a secondary ignores a brief fault, but not during the hold time of an earlier one', () => {
+  const history = new LinkHistory();
+  const refuses = (state: 'up' | 'down', unchanged_ms: number) =>
+    isWorseThanPrimary([history.see({ ...PORT, state, unchanged_ms })], ['up']);
+  expect([refuses('down', 500), refuses('down', 1500), refuses('up', 5000)]).toEqual([false, true, true]);
+  expect([refuses('down', 500), refuses('up', 10_000)]).toEqual([true, false]);
+});
+
+test('a port that returns without an uplink is not recovering', () => {
+  const history = new LinkHistory();
+  history.see({ ...PORT, state: 'down', unchanged_ms: 2000 });
+  expect(history.see({ ...PORT, state: 'isolated', unchanged_ms: 2000 }).state).toBe('isolated');
+});
+
 test('the attribute survives a round trip, and an unknown word voids it', () => {
   expect(formatLinks(links('up,recovering,isolated,down'))).toBe('up,recovering,isolated,down');
   expect(parseLinks('up,sideways')).toBeUndefined();
@@ -62,6 +92,8 @@ test.each<[own: string, peer: string | undefined, runsGuest: boolean, problem: R
   ['down', 'down', false, /^the guest would be unreachable on k0: why$/],
   ['isolated', 'up', false, /would be unreachable/],
   ['isolated', 'isolated', true, null],
+  ['partial:1', 'partial:1', false, null],
+  ['partial:2', 'partial:1', false, /would be unreachable/],
   ['isolated', undefined, false, null],
   ['recovering', 'up', true, null],
   ['recovering', 'up', false, /has returned/],
@@ -70,10 +102,10 @@ test.each<[own: string, peer: string | undefined, runsGuest: boolean, problem: R
   expect(found).toEqual(problem && expect.stringMatching(problem));
 });
 
-test('the hold time doubles with each fault, up to a limit, until the link has been steady', () => {
+test('the hold time doubles with each fault, until the link has been steady', () => {
   const history = new LinkHistory();
   const see = (state: 'up' | 'down', unchanged_ms: number) =>
-    history.see({ device: 'k0', state, reason: null, unchanged_ms, changes: 0 }).state;
+    history.see({ ...PORT, state, unchanged_ms }).state;
   expect([see('up', 0), see('down', 500), see('up', 0)]).toEqual(['up', 'down', 'up']);
   const expectHold = (hold_ms: number) => {
     expect([see('down', 2000), see('down', 3000)]).toEqual(['down', 'down']);
@@ -81,7 +113,7 @@ test('the hold time doubles with each fault, up to a limit, until the link has b
     expect([see('up', 5000), see('down', 100)]).toEqual(['recovering', 'down']);
     expect([see('up', hold_ms - 1), see('up', hold_ms)]).toEqual(['recovering', 'up']);
   };
-  for (const hold_ms of [10_000, 20_000, 40_000, 40_000]) expectHold(hold_ms);
-  see('up', 300_000);
+  for (const hold_ms of [10_000, 20_000, 40_000, 80_000]) expectHold(hold_ms);
+  see('up', 380_000);
   expectHold(10_000);
 });

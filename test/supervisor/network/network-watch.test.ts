@@ -2,20 +2,22 @@ import { pino } from 'pino';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { EngineState, PortStatus } from '../../../src/engine/messages.js';
 import { promotionScores } from '../../../src/pacemaker/promotion-scores.js';
-import { queryAttributes } from '../../../src/pacemaker/tools.js';
+import { queryAttribute, queryAttributes } from '../../../src/pacemaker/tools.js';
+import { diskFailoverTarget } from '../../../src/supervisor/health/hanging-disks.js';
 import { NetworkWatch } from '../../../src/supervisor/network/network-watch.js';
 
-vi.mock('../../../src/pacemaker/tools.js', () => ({ queryAttributes: vi.fn() }));
+vi.mock('../../../src/pacemaker/tools.js', () => ({ queryAttribute: vi.fn(), queryAttributes: vi.fn() }));
 vi.mock('../../../src/pacemaker/promotion-scores.js', () => ({ promotionScores: vi.fn() }));
 vi.mock('../../../src/common/clock.js', () => ({ monotonic: () => Date.now() }));
 
 const announce = vi.fn(() => Promise.resolve());
 let watch: NetworkWatch;
+let replica: string;
 
 function cluster(network: string, scores: [string, string], scheduled: [number, number] = [500, 1000]) {
   const byNode = <Value>([n1, n2]: [Value, Value]) => Promise.resolve(new Map(Object.entries({ n1, n2 })));
   vi.mocked(queryAttributes).mockImplementation((name) =>
-    byNode(name === 'master-vm1' ? scores : ['', network]),
+    byNode(name === 'master-vm1' ? scores : ['', name === 'kemari-vm1' ? replica : network]),
   );
   vi.mocked(promotionScores).mockImplementation(() => byNode(scheduled));
 }
@@ -29,8 +31,16 @@ async function tick(
 ) {
   const engine = {
     state,
-    ports: [{ device: 'k0', state: port, reason: null, unchanged_ms: 2000, changes }],
-    peer: { connected: true, silent, silence_ms: 0, node: 'n2', engine_id: null, connections: 1 },
+    ports: [{ device: 'k0', state: port, missing_vlans: 0, reason: null, unchanged_ms: 2000, changes }],
+    // Only a primary sets `silent`.
+    peer: {
+      connected: true,
+      silent: silent && state !== 'in-sync',
+      silence_ms: silent ? 1000 : 0,
+      node: 'n2',
+      engine_id: null,
+      connections: 1,
+    },
   };
   watch.see({ announce }, engine, isPromoted);
   await vi.advanceTimersByTimeAsync(1000);
@@ -40,6 +50,7 @@ async function tick(
 beforeEach(() => {
   vi.useFakeTimers();
   vi.clearAllMocks();
+  replica = 'in sync';
   watch = new NetworkWatch({ resource: 'vm1', node: 'n1' }, pino({ enabled: false }), () => undefined);
   cluster('up', ['500', '1000']);
 });
@@ -59,6 +70,9 @@ test('a primary yields only to a ready replica on a live sync link', async () =>
   expect(await tick('down', { silent: true })).toBe('none');
   expect(await tick('down', { isPromoted: false })).toBe('none');
   expect(await tick('down')).toBe('yield');
+  replica = 'in sync, checking';
+  expect(await tick('down')).toBe('none');
+  replica = 'in sync';
   cluster('up', ['500', '100']);
   expect(await tick('down')).toBe('none');
 });
@@ -79,6 +93,23 @@ test('a secondary refuses a move only while it hears the primary', async () => {
   expect(await tick('down', { state: 'in-sync' })).toBe('refuse');
   expect(await tick('down', { state: 'in-sync', silent: true })).toBe('none');
   expect(await tick('down', { state: 'handed-over' })).toBe('none');
+});
+
+test('a secondary that refuses moves is still a target when the disks hang', async () => {
+  cluster('down', ['10000', '-INFINITY']);
+  const target = (reason: string) => {
+    vi.mocked(queryAttribute).mockResolvedValue(`unready: ${reason}`);
+    const engine = {
+      state: 'protected',
+      disks_wait_ms: 60_000,
+      disks_refuse: false,
+      disks_unreadable: false,
+    } as const;
+    return diskFailoverTarget({ resource: 'vm1', node: 'n1' }, engine);
+  };
+  await tick('down', { state: 'in-sync' });
+  expect(await target(watch.problem({ state: 'in-sync' }) ?? '')).toBe('n2');
+  expect(await target('failed to write state.json')).toBeUndefined();
 });
 
 test('only a primary announces the guest after a change of a port', async () => {

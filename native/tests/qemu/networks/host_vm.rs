@@ -33,7 +33,7 @@ fn bridge_ports_have_their_vlans() {
 fn port_regains_its_vlans_and_reports_those_of_the_bridge() {
     in_host_vm(|lab| {
         ip("link set br0 type bridge vlan_filtering 1");
-        add_cable("uplink", "switch");
+        add_cable("eth0", "switch");
         let trunk = json!({"vlan": {"tagged": [30], "native": 20}});
         let guest = TestPort::open(lab, "guest", Some("br0"), &trunk);
         let (watch, vlans) = (guest.watch(), run("bridge vlan show dev guest"));
@@ -42,11 +42,11 @@ fn port_regains_its_vlans_and_reports_those_of_the_bridge() {
         let advice = "br0 ignores VLANs; run: ip link set br0 type bridge vlan_filtering 1";
         await_port(&watch, PortState::Down, advice);
         ip("link set br0 type bridge vlan_filtering 1");
-        ip("link set uplink master br0");
-        run("bridge vlan add dev uplink vid 20");
-        await_port(&watch, PortState::Isolated, "VLAN 30 of br0 has no uplink");
+        ip("link set eth0 master br0");
+        run("bridge vlan add dev eth0 vid 20");
+        await_port(&watch, PortState::Partial, "VLAN 30 of br0 has no uplink");
         run("bridge vlan del dev guest vid 30");
-        run("bridge vlan add dev uplink vid 21-30");
+        run("bridge vlan add dev eth0 vid 21-30");
         await_port(&watch, PortState::Up, "");
         assert_eq!(run("bridge vlan show dev guest"), vlans);
         ip("link set br0 type bridge vlan_filtering 0");

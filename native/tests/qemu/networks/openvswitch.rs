@@ -175,19 +175,35 @@ fn vlan_that_only_the_guest_knows_survives_a_failover() {
     check_failover(0, &Value::Null, trunk::e1000);
 }
 
-/// The device state has another layout in each case. QEMU 7.2 would empty the VLAN filter.
+/// The userspace datapath needs an interface without offloads.
+fn virtio(machine: &mut Value) {
+    machine["interfaces"][0]["properties"] =
+        json!({"csum": "off", "guest_csum": "off", "host_tso4": "off", "host_tso6": "off"});
+}
+
+/// QEMU 7.2 would empty the VLAN filter. The device state has another layout in each of these three tests.
 #[test]
-fn vlan_survives_a_failover_on_each_kind_of_virtio() {
-    check_failover(0, &Value::Null, |_| ());
+fn vlan_survives_a_failover_on_legacy_virtio() {
+    check_failover(0, &Value::Null, virtio);
+}
+
+#[test]
+fn vlan_survives_a_failover_on_virtio_with_32_feature_bits() {
     check_failover(0, &Value::Null, |machine| {
+        virtio(machine);
         machine["type"] = json!("pc-i440fx-6.2");
     });
+}
+
+#[test]
+fn vlan_survives_a_failover_on_virtio_behind_a_root_port() {
     check_failover(0, &Value::Null, |machine| {
+        virtio(machine);
         machine["type"] = json!("pc-q35-7.2");
         machine["devices"] =
             json!([{"driver": "pcie-root-port", "properties": {"id": "pci.1", "chassis": "1"}}]);
-        let interface = &mut machine["interfaces"][0];
-        (interface["virtio"], interface["properties"]) = (json!("modern"), json!({"bus": "pci.1"}));
+        machine["interfaces"][0]["virtio"] = json!("modern");
+        machine["interfaces"][0]["properties"]["bus"] = json!("pci.1");
     });
 }
 

@@ -34,7 +34,7 @@ fn watched(lab: &Lab, bridge: Option<&str>, settings: &Value) -> (TestPort, Watc
 fn check_carrier(watch: &Watch) {
     await_port(watch, PortState::Up, "");
     ip("link set switch down");
-    await_port(watch, PortState::Down, "uplink has no carrier");
+    await_port(watch, PortState::Down, "eth0 has no carrier");
     ip("link set switch up");
     await_port(watch, PortState::Up, "");
 }
@@ -51,12 +51,14 @@ fn assert_filtered(guest: &TestPort, wire: &TestPort) {
 fn bridge_port_follows_its_uplink_and_ignores_other_guests() {
     in_lab(|lab| {
         let _neighbour = TestPort::open(lab, "neighbour", Some("br0"), &json!({}));
+        add_cable("veth1", "container");
+        ip("link set veth1 master br0");
         let (_guest, watch) = watched(lab, Some("br0"), &json!({}));
         await_port(&watch, PortState::Isolated, "br0 has no uplink");
-        add_cable("uplink", "switch");
-        ip("link set uplink master br0");
+        add_cable("eth0", "switch");
+        ip("link set eth0 master br0");
         check_carrier(&watch);
-        ip("link set uplink nomaster");
+        ip("link set eth0 nomaster");
         await_port(&watch, PortState::Isolated, "br0 has no uplink");
     });
 }
@@ -64,11 +66,11 @@ fn bridge_port_follows_its_uplink_and_ignores_other_guests() {
 #[test]
 fn macvtap_port_follows_its_host_interface_in_either_role() {
     in_lab(|lab| {
-        add_cable("uplink", "switch");
+        add_cable("eth0", "switch");
         let (guest, watch) = watched(
             lab,
             None,
-            &json!({"macvtap": {"device": "uplink", "mode": "bridge"}}),
+            &json!({"macvtap": {"device": "eth0", "mode": "bridge"}}),
         );
         check_carrier(&watch);
         assert!(!run("ip link show up type macvtap").contains("guest"));
@@ -80,7 +82,7 @@ fn macvtap_port_follows_its_host_interface_in_either_role() {
                 .contains("guest")
                 .then_some(())
         });
-        ip("link del uplink");
+        ip("link del eth0");
         await_port(
             &watch,
             PortState::Down,
@@ -184,9 +186,8 @@ fn openvswitch_port_returns_and_follows_a_patch_port_to_a_bond() {
             json!({"openvswitch": {"interface_id": ID}, "vlan": {"tagged": [], "native": 20}});
         let (guest, watch) = watched(lab, Some("ovs0"), &settings);
         await_port(&watch, PortState::Isolated, "ovs0 has no uplink");
-        add_cable("uplink", "switch");
-        ip("link add spare up type veth");
-        run("ovs-vsctl add-bond ovs1 bond uplink spare");
+        add_cable("eth0", "switch");
+        run("ovs-vsctl add-bond ovs1 bond eth0 absent");
         check_carrier(&watch);
 
         guest.port().set_active(true).expect("activate");
