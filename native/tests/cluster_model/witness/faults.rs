@@ -210,7 +210,7 @@ impl Pair {
         match repair {
             Repair::Links => state.links = Links::WORKING,
             Repair::ThirdMachineLinks => {
-                (state.links.witness, state.links.vote) = ([true; 2], [true; 2])
+                (state.links.witness, state.links.vote) = ([true; 2], [true; 2]);
             }
             Repair::Witness => state.witness_answers = true,
             Repair::Fencing => state.fencing_works = true,
