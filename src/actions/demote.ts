@@ -1,6 +1,7 @@
 import { monotonic } from '../common/clock.js';
 import { actionBudget } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
+import { recordPromoted } from '../pacemaker/stale-monitor.js';
 import { limits } from '../common/limits.js';
 import { AgentError, toAgentError } from '../common/error.js';
 import { awaitExit } from '../common/process-identity.js';
@@ -19,6 +20,7 @@ import { withoutRejected } from './without-rejected.js';
 export async function demote(given: Environment): Promise<number> {
   const { paths } = contextOf(given);
   const env = withoutRejected(paths.run_dir, given);
+  recordPromoted(paths.run_dir, false);
   if (!wasStarted(paths)) {
     await destroyOrphanedDomains(paths);
     const error = await noRunDirError(paths);

@@ -4,6 +4,7 @@ import { actionBudget, isRunByPacemaker } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { initialParameters, isReloadPending, recordParameters } from '../pacemaker/parameter-record.js';
 import { toAgentError } from '../common/error.js';
+import { recordPromoted } from '../pacemaker/stale-monitor.js';
 import { limits } from '../common/limits.js';
 import type { Environment } from '../common/paths.js';
 import { askSupervisor } from '../supervisor/client/client.js';
@@ -56,6 +57,7 @@ export async function promote(env: Environment): Promise<number> {
     wasBooted = answer['promoted'] === 'already' && (await before) === true;
   }
   await watch.end();
+  if (isRunByPacemaker(env)) recordPromoted(paths.run_dir, true);
   recordParameters(paths.run_dir, env);
   if (isReloadPending(paths.run_dir)) {
     const { applyParameters } = await import('./reload-agent.js');

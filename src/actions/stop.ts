@@ -3,6 +3,7 @@ import { withEngine, type EngineClient } from '../engine/client.js';
 import { askToPowerOff, hasPoweredOff } from '../engine/power-off.js';
 import { actionBudget, resourceName } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
+import { recordPromoted } from '../pacemaker/stale-monitor.js';
 import { withRecordedParameters } from '../pacemaker/parameter-record.js';
 import { bounded } from '../common/bounded.js';
 import { AgentError, messageOf, toAgentError } from '../common/error.js';
@@ -35,6 +36,7 @@ export async function stop(given: Environment): Promise<number> {
     writeAll(2, `${resourceName(given)} is not a valid resource name: nothing to stop\n`);
     return exitCode.ok;
   }
+  recordPromoted(paths.run_dir, false);
   const latest = withRecordedParameters(paths.run_dir, given, ['force_stop', 'shutdown_mode']);
   const began = monotonic();
   await cancelDeferredStart(paths);

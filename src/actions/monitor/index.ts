@@ -10,6 +10,7 @@ import {
 import { exitCode } from '../../pacemaker/exit-codes.js';
 import { recordParameters } from '../../pacemaker/parameter-record.js';
 import { writeExitReason } from '../../pacemaker/exit-reason.js';
+import { isStaleMonitor } from '../../pacemaker/stale-monitor.js';
 import { toAgentError, type AgentError } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { Environment } from '../../common/paths.js';
@@ -77,9 +78,11 @@ export async function monitor(env: Environment, handlers: MonitorHandlers): Prom
  */
 export function reportMonitorResult(found: MonitorResult, env: Environment): number {
   const recurring = isRecurring(env);
+  const paths = isRunByPacemaker(env) ? pathsIfStartable(env) : undefined;
+  if (paths && recurring && found.code === exitCode.promoted && isStaleMonitor(env, paths.run_dir))
+    return exitCode.ok;
   const code = recurring ? recurringCode(found, env) : found.code;
-  const paths = isRunByPacemaker(env) && !recurring ? pathsIfStartable(env) : undefined;
-  if (paths) forgetDegraded(paths.run_dir);
+  if (paths && !recurring) forgetDegraded(paths.run_dir);
   const healthy =
     code === exitCode.ok || code === exitCode.promoted || (code === exitCode.not_running && !recurring);
   if (!healthy && found.reason) writeExitReason(found.reason);

@@ -48,3 +48,22 @@ test('a probe restores the score immediately after a Pacemaker restart', async (
   expect(await host.run('monitor')).toMatchObject({ code: 8 });
   expect(await host.attribute('master-vm1')).toBe('10000');
 });
+
+test('a monitor for the Unpromoted role succeeds after a promotion that a new DC did not know of', async () => {
+  const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
+  const monitor = async (role: string) =>
+    (await host.run('monitor', { ...recurring, OCF_RESKEY_CRM_meta_role: role })).code;
+  await host.run('start');
+  await host.awaitState('protected', 2);
+  await host.awaitScore('1000');
+  expect(await host.run('promote')).toMatchObject({ code: 0 });
+  expect([await monitor('Unpromoted'), await monitor('Slave'), await monitor('Promoted')]).toEqual([0, 0, 8]);
+  expect(await host.run('monitor')).toMatchObject({ code: 8 });
+});
+
+test('a monitor for the Unpromoted role reports a guest that Pacemaker did not promote', async () => {
+  const host = await Host.create({ status: { role: 'primary', state: 'protected', generation: 2 } });
+  await host.run('start');
+  const unpromoted = { ...recurring, OCF_RESKEY_CRM_meta_role: 'Unpromoted' };
+  expect(await host.run('monitor', unpromoted)).toMatchObject({ code: 8 });
+});
