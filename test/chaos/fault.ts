@@ -86,3 +86,9 @@ export async function answersAgain({ traffic: { answers } }: FaultContext): Prom
 export async function ignoreErrors(what: Promise<unknown>): Promise<void> {
   await what.catch(() => undefined);
 }
+
+/**
+ * A node that rejoins before it is fenced has seen the DC leave. Pacemaker 2.1 then erases the DC's promotion score from
+ * the CIB, which can cause a switchover.
+ */
+export const AFTER_REJOIN = 'either';

@@ -4,6 +4,7 @@ import { moveCommand } from '../lab/kemari/resource.js';
 import { COUNTER_PORT } from '../lab/traffic/traffic.js';
 import { waitFor } from '../lab/wait-for.js';
 import {
+  AFTER_REJOIN,
   command,
   ignoreErrors,
   onHost,
@@ -83,7 +84,7 @@ const CONTROLLERS: readonly Fault[] = [
 
 const hostHangs = (side: Side): Fault => ({
   name: `the ${side} host hangs`,
-  then: side === 'primary' ? 'either' : 'stays',
+  then: AFTER_REJOIN,
   begin: ({ guest, [side]: node }) => guest.lab.power.hang(node),
   end: ({ guest, [side]: node }) => ignoreErrors(guest.lab.power.unhang(node)),
 });

@@ -1,6 +1,6 @@
 // Hosts that continue after their peer has used the witness, and host failures together with a second fault.
 import { waitFor } from '../../lab/wait-for.js';
-import { SIDES, command, onHost, otherSide, signal, type Side } from '../fault.js';
+import { AFTER_REJOIN, SIDES, command, onHost, otherSide, signal, type Side } from '../fault.js';
 import { FENCE_DELAY, poweredOff } from '../pending-fencing.js';
 import { assertNoOutput, powerOnAll } from '../sequences/steps.js';
 import {
@@ -44,7 +44,7 @@ const continues = (side: Side, isEmptied: boolean): WitnessFault => ({
   name:
     `the ${side} host is stopped and continues after the ${side === 'primary' ? 'promotion' : 'grant'}` +
     (isEmptied ? ', with an emptied witness' : ''),
-  then: afterLossOf(side),
+  then: side === 'primary' ? 'moves' : AFTER_REJOIN,
   begin: async (context) => {
     if (isEmptied) await onHost(context, otherSide(side), `echo ${SLOWER_FENCING_S} >${FENCE_DELAY}`);
     await hangUntilReplaced(context, side);

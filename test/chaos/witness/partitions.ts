@@ -1,6 +1,6 @@
 // One-way and partial partitions among the three machines. The guest survives each of them without a witness too.
 import { QUORUM_HOST, type Path } from '../../lab/partitions.js';
-import { SIDES, otherSide, type Side } from '../fault.js';
+import { AFTER_REJOIN, SIDES, otherSide, type Side } from '../fault.js';
 import { poweredOff } from '../pending-fencing.js';
 import { afterLossOf, answers, WAIT, type WitnessContext, type WitnessFault } from './steps.js';
 import { untilDisarmed } from './third-machine.js';
@@ -91,11 +91,7 @@ function ofSide(side: Side): readonly WitnessFault[] {
       ),
     ].map(untilUnprotected),
     {
-      ...blocked(
-        `the ${side} host is isolated briefly`,
-        side === 'primary' ? 'either' : 'stays',
-        bothWays(toAll),
-      ),
+      ...blocked(`the ${side} host is isolated briefly`, AFTER_REJOIN, bothWays(toAll)),
       holds_ms_max: 4000,
     },
   ];
