@@ -26,6 +26,10 @@ unsafe extern "C" {
 /// Starts the thread that serves `socket`. Call this before any other thread exists.
 pub(crate) fn init(socket: c_int) {
     forbid_new_privileges();
+    if let Err(error) = network::forbid_rings() {
+        reply(socket, errno_of(&error));
+        return;
+    }
     let parent = std::os::unix::process::parent_id();
     let serve = move || {
         let Some(request) = receive(socket) else {

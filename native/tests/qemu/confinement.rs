@@ -68,7 +68,8 @@ fn storage_daemon(engine: &Engine) -> u32 {
     pid.expect("a storage daemon").parse().expect("a PID")
 }
 
-/// Asserts that no thread of `pid` has privileges or can name a file of the host. Returns the process's user ID.
+/// Asserts that no thread of `pid` has privileges, an `io_uring` or a way to name a file of the host. Returns the process's
+/// user ID.
 fn assert_confined(pid: u32) -> String {
     let mut ids = BTreeSet::new();
     for task in entries(format!("/proc/{pid}/task")) {
@@ -96,6 +97,9 @@ fn assert_confined(pid: u32) -> String {
     for descriptor in entries(descriptors) {
         let path = descriptor.display();
         assert!(!descriptor.is_dir(), "{path} leads out of the root");
+        let target = fs::read_link(&descriptor).unwrap_or_default();
+        let is_ring = target.to_string_lossy().contains("io_uring");
+        assert!(!is_ring, "{path} bypasses the network filter");
     }
     assert_eq!(ids.len(), 1, "{ids:?}");
     let id = ids.pop_first().expect("an ID");

@@ -1,4 +1,4 @@
-//! A seccomp filter that forbids outgoing connections, such as those to another VM's VNC server. The process can still
+//! Seccomp filters that forbid outgoing connections, such as those to another VM's VNC server. The process can still
 //! listen on TCP, because QEMU's own VNC server starts later.
 
 use std::io;
@@ -24,11 +24,20 @@ const DENY: sock_filter = statement(
 
 /// Applies the filter to all threads. `no_new_privs` must be set.
 pub(super) fn forbid_connections() -> io::Result<()> {
-    install(libc::SECCOMP_FILTER_FLAG_TSYNC)
+    install(connection_filter(), libc::SECCOMP_FILTER_FLAG_TSYNC)
 }
 
-fn install(flags: c_ulong) -> io::Result<()> {
-    let mut filter = filter();
+/// Forbids `io_uring` in this thread and in all later ones, because a ring can connect without a system call. This must
+/// precede the program's start: QEMU 10.2 and later create rings for their event loops, and use epoll if that fails.
+/// `no_new_privs` must be set.
+pub(super) fn forbid_rings() -> io::Result<()> {
+    let mut filter = load_call();
+    filter.extend(on_call(libc::SYS_io_uring_setup, &[DENY]));
+    filter.push(ALLOW);
+    install(filter, 0)
+}
+
+fn install(mut filter: Vec<sock_filter>, flags: c_ulong) -> io::Result<()> {
     let program = libc::sock_fprog {
         len: u16::try_from(filter.len()).map_err(io::Error::other)?,
         filter: filter.as_mut_ptr(),
@@ -43,15 +52,18 @@ fn install(flags: c_ulong) -> io::Result<()> {
     }
 }
 
-fn filter() -> Vec<sock_filter> {
+/// Denies the calls of other ABIs, and loads the number of the system call.
+fn load_call() -> Vec<sock_filter> {
     let mut filter = vec![load(offset_of!(seccomp_data, arch))];
     filter.extend(deny_unless(&[X86_64]));
     filter.push(load(offset_of!(seccomp_data, nr)));
     filter.extend([jump(BPF_JGE, X32, 0, 1), DENY]);
-    // io_uring can connect without a system call.
-    for call in [libc::SYS_connect, libc::SYS_io_uring_setup] {
-        filter.extend(on_call(call, &[DENY]));
-    }
+    filter
+}
+
+fn connection_filter() -> Vec<sock_filter> {
+    let mut filter = load_call();
+    filter.extend(on_call(libc::SYS_connect, &[DENY]));
     // TCP Fast Open connects through the flags of a send call.
     let fast_open = jump(BPF_JSET, libc::MSG_FASTOPEN.unsigned_abs(), 0, 1);
     for (call, flags) in [
@@ -132,13 +144,28 @@ mod tests {
     }
 
     #[test]
+    fn later_threads_cannot_create_a_ring() {
+        let create = || {
+            // SAFETY: the kernel rejects the null pointer.
+            unsafe { libc::syscall(libc::SYS_io_uring_setup, 1, std::ptr::null::<u8>()) };
+            Err::<(), _>(io::Error::last_os_error())
+        };
+        let filtered = std::thread::spawn(move || {
+            super::super::prctl(libc::PR_SET_NO_NEW_PRIVS, 1).expect("prctl");
+            forbid_rings().expect("seccomp");
+            std::thread::spawn(create).join().expect("a later thread")
+        });
+        assert!(is_denied(filtered.join().expect("the filtered thread")));
+    }
+
+    #[test]
     fn filter_allows_listening_but_no_new_connection() {
         let server = TcpListener::bind("127.0.0.1:0").expect("bind");
         let address = server.local_addr().expect("an address");
         let mut existing = TcpStream::connect(address).expect("connect");
         let filtered = std::thread::spawn(move || {
             super::super::prctl(libc::PR_SET_NO_NEW_PRIVS, 1).expect("prctl");
-            install(0).expect("seccomp");
+            install(connection_filter(), 0).expect("seccomp");
             assert!(is_denied(TcpStream::connect(address)));
             assert!(is_denied(UdpSocket::bind("127.0.0.1:0")));
             assert!(is_denied(UnixDatagram::unbound()));
