@@ -179,7 +179,7 @@ fn arguments(
 ) -> Vec<OsString> {
     let machine = &spec.machine;
     let options = [
-        ("-name", format!("guest={},debug-threads=on", spec.resource)),
+        ("-name", format!("guest={}", spec.resource)),
         ("-uuid", machine.uuid.to_string()),
         ("-xen-domid", report.domain.to_string()),
         // Xen emulates the HPET.
@@ -192,7 +192,7 @@ fn arguments(
         ("-m", format!("{}M", machine.memory_mib)),
         ("-boot", format!("order={}", boot_order(machine))),
         ("-chardev", report.monitor.clone()),
-        ("-mon", "chardev=libxl-cmd,mode=control".to_owned()),
+        ("-qmp", "chardev:libxl-cmd".to_owned()),
     ];
     let words = (options.into_iter()).flat_map(|(option, value)| [option.into(), value.into()]);
     words

@@ -73,8 +73,7 @@ pub fn arguments(
         Purpose::Boot | Purpose::Incoming => ("", "on"),
         Purpose::TestRestore => ("-trial", "off"),
     };
-    let name = format!("guest={resource}{suffix},debug-threads=on");
-    add("-name", name.into());
+    add("-name", format!("guest={resource}{suffix}").into());
     add("-uuid", machine.uuid.to_string().into());
     add(
         "-machine",
@@ -142,7 +141,7 @@ pub fn device_arguments(
     );
     add("-chardev", run_control(purpose, fds).into());
     for id in ["talk", "orders"] {
-        add("-mon", format!("chardev={id},mode=control").into());
+        add("-qmp", format!("chardev:{id}").into());
     }
     add("-display", "none".into());
     // Keep QEMU alive after a guest power-off until the secondary has acknowledged it.
@@ -313,7 +312,7 @@ mod tests {
         let (waits, tries) = (with(Purpose::Incoming), with(Purpose::TestRestore));
         assert_eq!(waits.len(), tries.len());
         let differs: Vec<_> = waits.iter().zip(&tries).filter(|(w, t)| w != t).collect();
-        let wanted = ["guest=vm1-trial,", "share=off", "socket,id=orders"];
+        let wanted = ["guest=vm1-trial", "share=off", "socket,id=orders"];
         assert_eq!(differs.len(), wanted.len());
         for ((_, tries), wanted) in differs.iter().zip(wanted) {
             assert!(tries.to_string_lossy().contains(wanted), "{tries:?}");

@@ -187,9 +187,18 @@ fn words(words: &[String]) -> String {
     text.join(" ")
 }
 
-/// The `-sandbox` value that a peer with protocol 11 expects. The guest cannot see it.
-const PROTOCOL_11_SANDBOX: &str =
-    "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny";
+/// Spells an option as earlier releases did, because their engines compare it. The guest cannot see these differences.
+fn released_spelling(option: String) -> String {
+    match option.split_once(' ') {
+        Some(("-sandbox", command::SANDBOX)) => {
+            "-sandbox on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny"
+                .to_owned()
+        }
+        Some(("-name", name)) => format!("-name {name},debug-threads=on"),
+        Some(("-qmp", device)) => format!("-mon {},mode=control", device.replace(':', "=")),
+        _ => option,
+    }
+}
 
 /// Returns QEMU's options without host-specific details: paths, descriptor numbers and `-incoming`. File contents and extra
 /// arguments are compared separately.
@@ -229,10 +238,7 @@ fn arguments(
         incoming: 0,
     };
     let list = command::arguments(&machine, resource, accel, descriptors, Purpose::Boot);
-    let words = list.iter().map(|word| match word.to_string_lossy() {
-        word if word == command::SANDBOX => PROTOCOL_11_SANDBOX.into(),
-        word => word,
-    });
+    let words = list.iter().map(|word| word.to_string_lossy());
     let mut paired = BTreeSet::new();
     let mut option = String::new();
     for word in words {
@@ -245,7 +251,7 @@ fn arguments(
     }
     paired.insert(option);
     paired.remove("");
-    paired
+    paired.into_iter().map(released_spelling).collect()
 }
 
 #[cfg(test)]
@@ -394,6 +400,22 @@ mod tests {
         ] {
             assert!(arguments.contains(option), "{option} in {arguments:?}");
         }
+    }
+
+    #[test]
+    fn host_options_keep_the_spelling_of_earlier_releases() {
+        let folder = tempfile::tempdir().expect("folder");
+        let arguments = arguments(&machine(folder.path()), "vm1", Accel::Tcg, &[]);
+        let prefixes = ["-mon ", "-name ", "-qmp ", "-sandbox "];
+        let mut found: Vec<_> = arguments.iter().collect();
+        found.retain(|option| prefixes.iter().any(|prefix| option.starts_with(prefix)));
+        let released = [
+            "-mon chardev=orders,mode=control",
+            "-mon chardev=talk,mode=control",
+            "-name guest=vm1,debug-threads=on",
+            "-sandbox on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny",
+        ];
+        assert_eq!(found, released);
     }
 
     #[test]
