@@ -121,7 +121,7 @@ copy_folder() {
   chmod -R u=rwX,go=rX "$2"
 }
 
-copy_folder "$here/monitoring" "$destdir$data/monitoring"
+for folder in apparmor monitoring; do copy_folder "$here/$folder" "$destdir$data/$folder"; done
 copy_folder "$dist/notices" "$destdir$doc/notices"
 # Only the single executable contains Node.js.
 [[ -z $node ]] || rm -f "$destdir$doc/notices/nodejs.txt"

@@ -21,9 +21,10 @@ Requires:       iproute
 Requires:       pacemaker >= 2.1.3
 Requires:       pacemaker-cli
 Requires:       qemu-img
-Requires:       qemu-kvm-core
-Requires:       seabios-bin
-Requires:       seavgabios-bin
+# The first names are those of RHEL, and the second those of SUSE.
+Requires:       (qemu-kvm-core or qemu-x86)
+Requires:       (seabios-bin or qemu-seabios)
+Requires:       (seavgabios-bin or qemu-vgabios)
 Requires:       util-linux
 %if %{needs_node}
 Requires:       /usr/bin/node
@@ -32,7 +33,7 @@ Recommends:     iproute-tc
 Recommends:     iputils
 Recommends:     logrotate
 Recommends:     nftables
-Recommends:     pcs
+Recommends:     (pcs or crmsh)
 Suggests:       edk2-ovmf
 Suggests:       libvirt-client
 Suggests:       qemu-kvm-block-rbd

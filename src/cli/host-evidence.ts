@@ -18,6 +18,7 @@ import type { HostEvidence, HostVm } from '../doctor/examine-host.js';
 import type { VmSettings } from '../doctor/settings.js';
 import { bootsFromLegacyVirtio } from '../domain/devices/bios-boot.js';
 import type { EngineStatus } from '../engine/messages.js';
+import { swtpmProfileRemedy } from '../host/apparmor.js';
 import { listBridges } from '../host/bridges.js';
 import { findDefinedDomain } from '../host/libvirt.js';
 import { resolvePath } from '../host/mounts.js';
@@ -130,7 +131,10 @@ async function inspect({ id, environment }: VmSettings, engine: EngineStatus | u
       bridges: linuxBridgesOf(vm),
       port_problems: await missingForPorts(vm, hostProbes()),
       is_unbootable: bootsFromLegacyVirtio(vm) && (await refusesLegacyVirtio(qemuOf(vm), vm.machine)),
-      tpm: vm.tpm && { problem: await checkSwtpm().then(() => null, messageOf) },
+      tpm: vm.tpm && {
+        problem: await checkSwtpm().then(() => null, messageOf),
+        apparmor_remedy: await swtpmProfileRemedy(),
+      },
       secret_error: await checkSecrets(vm.disks).then(() => undefined, messageOf),
       exposed_password: vm.vnc?.has_password && (await isExposed(values.config)) ? values.config : undefined,
       reports_panic: vm.on_crash !== undefined || vm.guest_agent !== undefined,

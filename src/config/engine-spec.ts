@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import type { ResourcePaths } from '../common/paths.js';
 import { epochLimits, linkSettings, tuning, type Tuning } from '../common/tuning.js';
 import type { Cdrom, Vm, Vnc } from '../domain/vm.js';
-import { videoBios } from '../host/video-bios.js';
+import { systemBios, videoBios } from '../host/bios.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
 import { replicatedDisks, isAssumedShared } from './replicated-disks.js';
 import { machineSpec, type MachineSpec } from './machine-spec.js';
@@ -100,7 +100,7 @@ function machineOf(vm: Vm, values: ParameterValues, paths: ResourcePaths): Machi
     memory_mib: vm.memory_mib,
     vcpus: vm.vcpus,
     topology: vm.topology ?? null,
-    firmware: vm.firmware ?? '/usr/share/seabios/bios-256k.bin',
+    firmware: vm.firmware ?? systemBios(),
     kernel: vm.kernel ?? null,
     initrd: vm.initrd ?? null,
     cmdline: vm.cmdline,

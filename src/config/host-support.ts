@@ -3,11 +3,13 @@ import type { Vm } from '../domain/vm.js';
 import type { HostProbes } from '../host/probes.js';
 import type { QemuCapabilities } from '../host/qemu.js';
 import { attempt } from '../resolve/resolution.js';
+import { driversOf, replacementOf } from './drivers.js';
 import { qemuOf } from './engine-spec.js';
 import { linuxBridgesOf, missingForPorts } from './port-support.js';
 import { missingInXenHost } from './xen-support.js';
 
-function missingInQemu(vm: Vm, { machines, cpu_models, cpu_properties }: QemuCapabilities): string[] {
+function missingInQemu(vm: Vm, qemu: QemuCapabilities): string[] {
+  const { machines, cpu_models, cpu_properties, devices } = qemu;
   const [model = '', ...settings] = vm.cpu.split(',');
   const missing = (what: string, option: string) =>
     `unknown ${what}: choose one from ${qemuOf(vm)} ${option} help`;
@@ -20,6 +22,9 @@ function missingInQemu(vm: Vm, { machines, cpu_models, cpu_properties }: QemuCap
       // QEMU reads an underscore in a flag as a hyphen.
       .filter((flag) => !cpu_properties.has(flag.replaceAll('_', '-')))
       .map((flag) => missing(`CPU flag '${flag}'`, '-cpu')),
+    ...driversOf(vm)
+      .filter((driver) => !devices.has(driver))
+      .map((driver) => `${qemuOf(vm)} is built without the device ${driver}: ${replacementOf(driver)}`),
   ];
 }
 

@@ -3,10 +3,10 @@ import { access, stat } from 'node:fs/promises';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
 import { isRaw, type Image } from '../domain/disk-source.js';
 import type { Disk, Vm } from '../domain/vm.js';
+import { systemBios, videoBios } from '../host/bios.js';
 import { installCommand } from '../host/install-hint.js';
 import { mountsOf } from '../host/mounts.js';
 import { installedEmulator, isExecutable } from '../host/qemu.js';
-import { videoBios } from '../host/video-bios.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
 import { replicatedDisks } from './replicated-disks.js';
 import { creationCommand } from './disk-location.js';
@@ -53,7 +53,8 @@ export async function checkFiles(vm: Vm, values: ParameterValues): Promise<void>
   }
   if (!vm.disks.every(isRaw) || vm.nvram?.format === 'qcow2') await checkStorageDaemon();
   if (vm.nvram) await checkNvram(vm.nvram);
-  if (vm.video) await checkVideoFirmware();
+  if (!vm.xen && vm.firmware === undefined) await checkBios('BIOS', systemBios(), 'bios');
+  if (vm.video) await checkBios('video BIOS', videoBios(), 'video_bios');
   await checkScripts('monitor_scripts', values);
   await checkScripts('host_scripts', values);
 }
@@ -136,11 +137,11 @@ async function checkDisk(
     throw failure(`is mounted on this host: unmount ${mount} to avoid data corruption`);
 }
 
-async function checkVideoFirmware(): Promise<void> {
-  await access(videoBios(), constants.R_OK).catch((error: unknown) => {
+async function checkBios(what: string, path: string, source: 'bios' | 'video_bios'): Promise<void> {
+  await access(path, constants.R_OK).catch((error: unknown) => {
     throw new AgentError(
       'missing-requirement',
-      `cannot read the video BIOS ${videoBios()} (${systemCodeOf(error) ?? messageOf(error)}): run ${installCommand('video_bios')}`,
+      `cannot read the ${what} ${path} (${systemCodeOf(error) ?? messageOf(error)}): run ${installCommand(source)}`,
       { cause: error },
     );
   });

@@ -20,8 +20,9 @@ export interface HostVm {
   readonly reports_panic: boolean;
   /** The guest boots from a legacy virtio device, which SeaBIOS refuses on this host's QEMU. */
   readonly is_unbootable?: boolean;
-  /** Defined if the guest has a TPM. `problem`: why swtpm cannot be used. */
-  readonly tpm?: { readonly problem: string | null } | undefined;
+  /** Defined if the guest has a TPM. `problem`: why swtpm cannot be run. `apparmor_remedy`: its profile stops it. */
+  readonly tpm?:
+    { readonly problem: string | null; readonly apparmor_remedy?: string | undefined } | undefined;
   /** Why a secret file of the disks cannot be used. */
   readonly secret_error?: string | undefined;
   /** The path of the domain XML, if it contains the display password and is not private. */
@@ -206,7 +207,9 @@ function examineSecrets({ secret_error, exposed_password: xml }: HostVm): Result
 
 function examineTpm({ tpm }: HostVm): Result[] {
   if (!tpm) return [];
-  return [tpm.problem === null ? good('swtpm is installed') : bad(tpm.problem, 'install swtpm 0.7 or later')];
+  if (tpm.problem !== null) return [bad(tpm.problem, 'install swtpm 0.7 or later')];
+  if (tpm.apparmor_remedy === undefined) return [good('swtpm is installed')];
+  return [bad('the AppArmor profile of swtpm prevents the start of the TPM', tpm.apparmor_remedy)];
 }
 
 function examineLibvirt({ id, libvirt, tpm }: HostVm): Result[] {

@@ -20,7 +20,7 @@ const cpuDefinitions = v.array(
     'unavailable-features': v.optional(v.array(v.string())),
   }),
 );
-const properties = v.array(v.object({ name: v.string() }));
+const namedItems = v.array(v.object({ name: v.string() }));
 const expansion = v.object({ model: v.object({ props: v.record(v.string(), v.unknown()) }) });
 const reply = v.pipe(v.string(), v.parseJson(), v.object({ id: v.number(), return: v.unknown() }));
 
@@ -29,7 +29,8 @@ export interface QemuCapabilities {
   readonly cpu_models: ReadonlySet<string>;
   /** Every property that `-cpu` accepts, including the feature flags and their aliases. */
   readonly cpu_properties: ReadonlySet<string>;
-  readonly has_hpet: boolean;
+  /** The device types. Distributions omit some from their builds. */
+  readonly devices: ReadonlySet<string>;
 }
 
 export interface CpuModel {
@@ -82,22 +83,22 @@ async function query<T>(
 
 /** @throws AgentError missing-requirement if the emulator does not answer. */
 export async function queryCapabilities(emulator: string): Promise<QemuCapabilities> {
-  const [machines, models, cpuProperties, hpetTypes] = await query(
+  const [machines, models, cpuProperties, devices] = await query(
     emulator,
     await usableAccelerator(),
     [
       { execute: 'query-machines' },
       { execute: 'query-cpu-definitions' },
       { execute: 'qom-list-properties', arguments: { typename: 'max-x86_64-cpu' } },
-      { execute: 'qom-list-types', arguments: { implements: 'hpet' } },
+      { execute: 'qom-list-types', arguments: { implements: 'device' } },
     ],
-    v.tuple([machineTypes, cpuDefinitions, properties, v.array(v.unknown())]),
+    v.tuple([machineTypes, cpuDefinitions, namedItems, namedItems]),
   );
   return {
     machines,
     cpu_models: new Set(models.map(({ name }) => name)),
     cpu_properties: new Set(cpuProperties.map(({ name }) => name)),
-    has_hpet: hpetTypes.length > 0,
+    devices: new Set(devices.map(({ name }) => name)),
   };
 }
 
@@ -176,7 +177,7 @@ export async function isExecutable(path: string): Promise<boolean> {
 }
 
 /** The distribution's QEMU, if it is installed. */
-export async function installedEmulator(): Promise<string | undefined> {
-  for (const path of [DEFAULT_EMULATOR, '/usr/libexec/qemu-kvm']) if (await isExecutable(path)) return path;
+export async function installedEmulator(canRun = isExecutable): Promise<string | undefined> {
+  for (const path of [DEFAULT_EMULATOR, '/usr/libexec/qemu-kvm']) if (await canRun(path)) return path;
   return undefined;
 }

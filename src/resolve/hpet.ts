@@ -12,7 +12,7 @@ export const resolveHpet: Resolver = async (domain, result, host) => {
   const given = findAll(domain, 'clock/timer').find(({ attributes }) => attributes.get('name') === 'hpet');
   if (given?.attributes.has('present') === true || !machineOf(domain).includes('rhel')) return;
   const qemu = await attempt(host.capabilities(emulatorOf(domain)));
-  if (qemu instanceof AgentError || qemu.has_hpet) return;
+  if (qemu instanceof AgentError || qemu.devices.has('hpet')) return;
   const timer = given ?? (find(domain, 'clock') ?? domain.addChild('clock')).addChild('timer');
   timer.setAttribute('name', 'hpet');
   timer.setAttribute('present', 'no');

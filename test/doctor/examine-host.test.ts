@@ -67,6 +67,7 @@ test.each<[Partial<HostEvidence>, string, string]>([
   [{ vms: [{ ...vm, reports_panic: false }] }, 'domain of vm1 on n1', 'good note'],
   [{ vms: [{ ...vm, is_unbootable: true }] }, 'domain of vm1 on n1', 'bad'],
   [{ vms: [{ ...vm, tpm: { problem: 'no swtpm' } }] }, 'TPM of vm1 on n1', 'bad'],
+  [{ vms: [{ ...vm, tpm: { problem: null, apparmor_remedy: 'add rules' } }] }, 'TPM of vm1 on n1', 'bad'],
   [{ vms: [{ ...vm, config_error: 'no file' }] }, 'domain of vm1 on n1', 'bad'],
 ])('%o is reported', (change, about, verdict) => {
   expect(remarks(change)).toEqual([[about, verdict]]);

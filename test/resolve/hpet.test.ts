@@ -7,13 +7,18 @@ const host = hostProbes();
 const withoutHpet: HostProbes = {
   ...host,
   capabilities: () =>
-    Promise.resolve({ machines: [], cpu_models: new Set(), cpu_properties: new Set(), has_hpet: false }),
+    Promise.resolve({
+      machines: [],
+      cpu_models: new Set(),
+      cpu_properties: new Set(),
+      devices: new Set<string>(),
+    }),
 };
 const withClock = (clock: string): string =>
   domainText('machine-rhel').replace('<devices>', `${clock}<devices>`);
 
 test("the probe finds the HPET of Debian's QEMU, and the domain keeps it", async () => {
-  expect((await host.capabilities(DEFAULT_EMULATOR)).has_hpet).toBe(true);
+  expect((await host.capabilities(DEFAULT_EMULATOR)).devices).toContain('hpet');
   expect((await atStart(withClock(''), host)).vm?.hpet).toBe(true);
 });
 
