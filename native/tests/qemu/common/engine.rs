@@ -404,8 +404,9 @@ pub fn signal_process(pid: u32, signal: Signal) {
 pub fn wait_gone(pid: u32) {
     eventually(&format!("process {pid} is gone"), || {
         let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-        // A zombie has released everything.
-        matches!(state_of(&stat), None | Some('Z' | 'X')).then_some(())
+        // A process shows as a zombie once its main thread has exited. The other threads still hold its sockets.
+        let threads = fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
+        (threads <= 1 && matches!(state_of(&stat), None | Some('Z' | 'X'))).then_some(())
     });
 }
 
