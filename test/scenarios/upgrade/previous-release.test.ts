@@ -1,68 +1,17 @@
-// Moves a guest that an earlier release booted to the current build. See build-previous.sh.
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
-import { describe, expect, onTestFailed, onTestFinished, test, type TestContext } from 'vitest';
+// Moves a guest that an earlier release booted to the current build.
+import { describe, expect, test } from 'vitest';
 import { lostFields } from '../../fixtures/released.js';
-import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
-import { tunedCommand, moveCommand } from '../../lab/kemari/resource.js';
-import { PROJECT } from '../../lab/project.js';
+import { moveCommand } from '../../lab/kemari/resource.js';
 import { WriteVerifier } from '../../lab/traffic/write-verifier.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { SLOW, expectRefusal, kemari, outputOf, pcsResource } from '../operations/disk-commands.js';
-import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
-import { IMAGE, createImages, cutPower, rollingUpgrade, underLoad, upgradeNode } from './procedure.js';
+import { RESOURCE, type ProtectedGuest } from '../protected-guest.js';
+import { cutPower, rollingUpgrade, underLoad, upgradeNode } from './procedure.js';
+import { PREVIOUS, engineRelease, install, startPrevious } from './releases.js';
 
-const PREVIOUS = 'cache/previous-release';
 const LIB = '/usr/lib/kemari';
 
-/** Includes settings that release 0.1.0 accepts but does not pass to QEMU. */
-const XML = domainXml({ disk: { source: IMAGE } }).replace(
-  '<devices>',
-  `<clock offset='utc'><timer name='rtc' tickpolicy='catchup'/><timer name='pit' tickpolicy='delay'/></clock>
-  <pm><suspend-to-mem enabled='no'/><suspend-to-disk enabled='no'/></pm>
-  <on_crash>destroy</on_crash>
-  <devices>
-    <rng model='virtio'><backend model='random'>/dev/urandom</backend></rng>
-    <video><model type='vga'/></video>`,
-);
-
-/** Starts a cluster on which `release` protects a guest. */
-async function startPrevious(context: TestContext, release: string): Promise<ProtectedGuest> {
-  context.skip(
-    !existsSync(join(PROJECT, PREVIOUS, release, 'key')),
-    `release ${release} is not in the git history`,
-  );
-  const guest = await ProtectedGuest.hosts();
-  const { lab } = guest;
-  onTestFinished(({ task }) => lab.down({ keepLogs: task.result?.state === 'fail' }));
-  onTestFailed(() => {
-    console.error(`the hosts' logs are in ${lab.run}`);
-  });
-  for (const node of lab.nodes) {
-    await lab.node(node).run(['bash', '/run/project/packaging/install.sh', '--uninstall']);
-    await lab.node(node).run(['bash', `/run/project/${PREVIOUS}/${release}/packaging/install.sh`]);
-  }
-  await createImages(guest);
-  await writeDomain(lab, RESOURCE, XML);
-  await lab.node('n1').run(tunedCommand(lab, RESOURCE, { disk_mode: 'replicated' }));
-  await guest.protected();
-  return guest;
-}
-
-function install({ lab }: ProtectedGuest, node: string): Promise<string> {
-  return lab.node(node).run(['bash', '/run/project/packaging/install.sh']);
-}
-
-/** Compares the executable of the node's engine with all builds. */
-async function engineRelease({ lab }: ProtectedGuest, node: string): Promise<string> {
-  const script = `engine=/proc/$(pidof kemari-engine)/exe
-    if cmp -s $engine /run/project/dist/kemari-engine; then echo current; fi
-    cd /run/project/${PREVIOUS}
-    for release in *; do if cmp -s $engine $release/dist/kemari-engine; then echo $release; fi; done`;
-  return (await lab.node(node).run(['bash', '-c', script])).trim();
-}
-
-describe.for(['0.1.0', '0.2.0'])('from release %s', (release) => {
+describe.for(['0.1.0', '0.2.0', '0.3.0'])('from release %s', (release) => {
   test('a rolling upgrade, with a power cut while the releases are mixed', async (context) => {
     const guest = await startPrevious(context, release);
     await underLoad(guest, async (settle) => {
@@ -74,8 +23,8 @@ describe.for(['0.1.0', '0.2.0'])('from release %s', (release) => {
       expect(await engineRelease(guest, secondary)).toBe('current');
       await cutPower(guest);
       // Release 0.1.0 cannot hold a replica of this guest under a later release.
-      if (release !== '0.1.0') {
-        await settle();
+      if (release !== '0.1.0') await settle();
+      if (release === '0.2.0') {
         const lacks = `${primary} runs a Kemari release that cannot change drives`;
         expectRefusal(await kemari(guest, secondary, 'resize', 'vda', '3G'), lacks);
         expectRefusal(
@@ -151,30 +100,33 @@ async function jsonOutputs(guest: ProtectedGuest, directory: string) {
   };
 }
 
-test('a backup of release 0.2.0 is restored, and the commands keep their JSON fields', async (context) => {
-  const guest = await startPrevious(context, '0.2.0');
-  const { lab } = guest;
-  const primary = await guest.primary();
-  const verifier = await WriteVerifier.open(lab);
-  await verifier.waitForEntries(20);
-  const backed_up = verifier.entries;
-  const before = await jsonOutputs(guest, '/srv/old');
-  await verifier.waitForEntries(20);
-  await verifier.close();
-  await pcsResource(guest, 'disable');
-  for (const node of lab.nodes) await install(guest, node);
+test.for(['0.2.0', '0.3.0'])(
+  'a backup of release %s is restored, and the commands keep their JSON fields',
+  async (release, context) => {
+    const guest = await startPrevious(context, release);
+    const { lab } = guest;
+    const primary = await guest.primary();
+    const verifier = await WriteVerifier.open(lab);
+    await verifier.waitForEntries(20);
+    const backed_up = verifier.entries;
+    const before = await jsonOutputs(guest, '/srv/old');
+    await verifier.waitForEntries(20);
+    await verifier.close();
+    await pcsResource(guest, 'disable');
+    for (const node of lab.nodes) await install(guest, node);
 
-  expect(outputOf(await kemari(guest, primary, 'restore', '/srv/old', '--json'))).toMatchObject({
-    resource: RESOURCE,
-    node: primary,
-    time: (before.backup as { time: string }).time,
-    disks: ['vda'],
-  });
-  await pcsResource(guest, 'enable');
-  expect(await guest.protected()).toBe(primary);
-  const restored = await waitFor('the guest to boot', () => WriteVerifier.open(lab), SLOW);
-  expect(restored.entries).toBeGreaterThanOrEqual(backed_up);
-  expect(restored.entries).toBeLessThan(verifier.entries);
-  await restored.close();
-  expect(lostFields(before, await jsonOutputs(guest, '/srv/new'))).toEqual([]);
-});
+    expect(outputOf(await kemari(guest, primary, 'restore', '/srv/old', '--json'))).toMatchObject({
+      resource: RESOURCE,
+      node: primary,
+      time: (before.backup as { time: string }).time,
+      disks: ['vda'],
+    });
+    await pcsResource(guest, 'enable');
+    expect(await guest.protected()).toBe(primary);
+    const restored = await waitFor('the guest to boot', () => WriteVerifier.open(lab), SLOW);
+    expect(restored.entries).toBeGreaterThanOrEqual(backed_up);
+    expect(restored.entries).toBeLessThan(verifier.entries);
+    await restored.close();
+    expect(lostFields(before, await jsonOutputs(guest, '/srv/new'))).toEqual([]);
+  },
+);

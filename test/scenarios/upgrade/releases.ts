@@ -1,0 +1,64 @@
+// Installs the earlier releases that build-previous.sh has built.
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { onTestFailed, onTestFinished, type TestContext } from 'vitest';
+import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
+import { tunedCommand } from '../../lab/kemari/resource.js';
+import { PROJECT } from '../../lab/project.js';
+import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
+import { IMAGE, createImages } from './procedure.js';
+
+export const PREVIOUS = 'cache/previous-release';
+
+/** Includes settings that release 0.1.0 accepts but does not pass to QEMU. */
+const XML = domainXml({ disk: { source: IMAGE } }).replace(
+  '<devices>',
+  `<clock offset='utc'><timer name='rtc' tickpolicy='catchup'/><timer name='pit' tickpolicy='delay'/></clock>
+  <pm><suspend-to-mem enabled='no'/><suspend-to-disk enabled='no'/></pm>
+  <on_crash>destroy</on_crash>
+  <devices>
+    <rng model='virtio'><backend model='random'>/dev/urandom</backend></rng>
+    <video><model type='vga'/></video>`,
+);
+
+/** Starts a cluster on which `release` protects a guest. */
+export async function startPrevious(
+  context: TestContext,
+  release: string,
+  hosts: () => Promise<ProtectedGuest> = () => ProtectedGuest.hosts(),
+): Promise<ProtectedGuest> {
+  context.skip(
+    !existsSync(join(PROJECT, PREVIOUS, release, 'key')),
+    `release ${release} is not in the git history`,
+  );
+  const guest = await hosts();
+  const { lab } = guest;
+  onTestFinished(({ task }) => lab.down({ keepLogs: task.result?.state === 'fail' }));
+  onTestFailed(() => {
+    console.error(`the hosts' logs are in ${lab.run}`);
+  });
+  for (const node of lab.nodes) await downgrade(guest, node, release);
+  await createImages(guest);
+  await writeDomain(lab, RESOURCE, XML);
+  await lab.node('n1').run(tunedCommand(lab, RESOURCE, { disk_mode: 'replicated' }));
+  await guest.protected();
+  return guest;
+}
+
+export function install({ lab }: ProtectedGuest, node: string): Promise<string> {
+  return lab.node(node).run(['bash', '/run/project/packaging/install.sh']);
+}
+
+export async function downgrade({ lab }: ProtectedGuest, node: string, release: string): Promise<void> {
+  await lab.node(node).run(['bash', '/run/project/packaging/install.sh', '--uninstall']);
+  await lab.node(node).run(['bash', `/run/project/${PREVIOUS}/${release}/packaging/install.sh`]);
+}
+
+/** Compares the executable of the node's engine with all builds. */
+export async function engineRelease({ lab }: ProtectedGuest, node: string): Promise<string> {
+  const script = `engine=/proc/$(pidof kemari-engine)/exe
+    if cmp -s $engine /run/project/dist/kemari-engine; then echo current; fi
+    cd /run/project/${PREVIOUS}
+    for release in *; do if cmp -s $engine $release/dist/kemari-engine; then echo $release; fi; done`;
+  return (await lab.node(node).run(['bash', '-c', script])).trim();
+}

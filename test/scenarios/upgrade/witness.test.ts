@@ -1,0 +1,51 @@
+// A witness beside release 0.3.0, which does not know it.
+import { expect, test } from 'vitest';
+import { setUpWitnesses, witnessParameter } from '../../lab/kemari/witness.js';
+import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
+import { cutPower, underLoad, upgradeNode } from './procedure.js';
+import { downgrade, engineRelease, install, startPrevious } from './releases.js';
+
+const RELEASE = '0.3.0';
+
+async function hostsWithWitness(): Promise<ProtectedGuest> {
+  const guest = await ProtectedGuest.hosts({ qdevice: true });
+  await setUpWitnesses(guest.lab);
+  return guest;
+}
+
+async function expectUnarmed({ lab }: ProtectedGuest, node: string): Promise<void> {
+  await expect
+    .poll(async () => (await lab.exec(node, ['kemari', 'status'])).stdout, {
+      timeout: 60_000,
+      interval: 1000,
+    })
+    .toMatch(/: protected[^]*NOT ARMED: n\d reports no witness/);
+}
+
+test('a pair is armed only while both nodes run the current release, and the guest survives each mix', async (context) => {
+  const guest = await startPrevious(context, RELEASE, hostsWithWitness);
+  const { lab } = guest;
+  await underLoad(guest, async (settle) => {
+    const first = await guest.primary();
+    const second = guest.other(first);
+    await upgradeNode(guest, second, (node) => install(guest, node));
+    await settle();
+    await lab.node(second).run(['pcs', 'resource', 'update', RESOURCE, `witness=${witnessParameter(lab)}`]);
+    await expectUnarmed(guest, second);
+    await upgradeNode(guest, first, (node) => install(guest, node));
+    await settle();
+    expect(await guest.armed()).toMatchObject({ primary: second, secondary: first });
+
+    // The downgrade follows a failover with a grant, so the node has stored all that a witness adds.
+    await cutPower(guest);
+    await settle();
+    expect(await guest.armed()).toMatchObject({ primary: first, secondary: second });
+    await upgradeNode(guest, first, (node) => downgrade(guest, node, RELEASE));
+    expect(await settle()).toBe(second);
+    expect(await engineRelease(guest, first)).toBe(RELEASE);
+    await expectUnarmed(guest, second);
+    await cutPower(guest);
+    expect(await settle()).toBe(first);
+  });
+  expect(await guest.coldBoots()).toBe(1);
+});
