@@ -43,6 +43,8 @@ async function lint(run: Run, ...args: string[]): Promise<Count> {
 
 /** The prefix of the simulator's tests in the engine crate. */
 const SIMULATOR = 'simulation::';
+/** These tests disable a safeguard to prove that the simulator notices. They test the simulator, not the engine. */
+const SIMULATOR_FAULTS = `${SIMULATOR}faults::`;
 /** The prefix of the model searches that take too long for `npm run test:fast`. */
 const DEEP = 'deep::';
 
@@ -63,7 +65,11 @@ const CHECKS: Record<Check, Omit<Stage, 'name'>> = {
     lane: 'background',
     run: (run) => cargo(run, ['--lib', ...testTargets((binary) => !isModel(binary)), '--no-run']),
   },
-  simulator: { lane: 'background', run: (run) => cargo(run, ['--lib', '--', SIMULATOR]) },
+  simulator: {
+    lane: 'background',
+    run: (run) => cargo(run, ['--lib', '--', SIMULATOR, '--skip', SIMULATOR_FAULTS]),
+  },
+  'simulator-faults': { lane: 'background', run: (run) => cargo(run, ['--lib', '--', SIMULATOR_FAULTS]) },
   models: { lane: 'background', run: (run) => cargo(run, [...testTargets(isModel), '--', '--skip', DEEP]) },
   'all-models': { lane: 'exclusive', run: (run) => cargo(run, testTargets(isModel)) },
   'all-seeds': { lane: 'exclusive', run: allSeeds },
@@ -161,7 +167,7 @@ export function stagesOf(suite: Suite): Stage[] {
 /** `npm run test:fast`: the tests that need no guest and no cluster. */
 export function fastStages(): Stage[] {
   return [
-    ...(['simulator', 'models', 'cargo'] as const).map(checkStage),
+    ...(['simulator', 'simulator-faults', 'models', 'cargo'] as const).map(checkStage),
     { name: 'unit', lane: 'foreground', run: (run) => vitest(run, 'fast', 'unit', []) },
   ];
 }

@@ -91,6 +91,7 @@ test('every check runs in exactly one suite', () => {
     'lint',
     'preload',
     'simulator',
+    'simulator-faults',
   ]);
 });
 

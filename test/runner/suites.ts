@@ -23,6 +23,7 @@ export type Check =
   | 'fuzz-lint'
   | 'cargo-build'
   | 'simulator'
+  | 'simulator-faults'
   | 'models'
   | 'all-models'
   | 'all-seeds'
@@ -197,7 +198,7 @@ export const LONG_SUITES: readonly Suite[] = [
     name: 'models',
     description: 'The models of the replication, fencing and disk protocols, and 20,000 simulator seeds',
     packages: [],
-    checks: ['all-models', 'all-seeds'],
+    checks: ['all-models', 'simulator-faults', 'all-seeds'],
   },
   {
     name: 'agent',
