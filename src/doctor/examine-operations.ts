@@ -1,8 +1,8 @@
 // Checks the operations of a VM. pcs copies them from the agent's metadata, but crmsh 5.0 and `--no-default-ops` do not.
+import { timeOf } from '../pacemaker/fencing-settings.js';
 import { advice } from '../pacemaker/metadata.js';
 import { isPrimaryMonitor, type Operation, type ResourceSettings } from '../pacemaker/resource-settings.js';
 import type { Finding } from './finding.js';
-import { timeOf } from './settings.js';
 
 type Problem = Omit<Finding, 'about'>;
 

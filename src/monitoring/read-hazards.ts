@@ -1,5 +1,7 @@
 // Collects the hazards that `kemari status` reports: settings and faults that would cost a guest later.
 import { parseCmap } from '../pacemaker/corosync-links.js';
+import { fencingHazards } from '../pacemaker/fencing-hazards.js';
+import { readFencingSettings } from '../pacemaker/fencing-settings.js';
 import { hazardsOf, type Hazard } from '../pacemaker/hazards.js';
 import { quorumHazard, quorumVotes } from '../pacemaker/quorum-votes.js';
 import { readResourceSettings } from '../pacemaker/resource-settings.js';
@@ -20,9 +22,14 @@ export async function readHazards({ cluster, vms }: Overview): Promise<Hazards> 
   ]);
   const quorum = votes && quorumHazard(votes, parseCmap(map).has('quorum.device.model'));
   return new Map(
-    enabled.map(({ resource }) => {
+    enabled.map(({ resource, protection }) => {
       const vm = root && readResourceSettings(root, resource);
-      return [resource, [...(quorum ? [quorum] : []), ...(root && vm ? hazardsOf(root, vm) : [])]];
+      const nodes = protection.nodes.filter(({ role }) => role !== null).map(({ node }) => node);
+      const ofCib =
+        root && vm
+          ? [...fencingHazards(readFencingSettings(root), cluster, nodes), ...hazardsOf(root, vm)]
+          : [];
+      return [resource, [...(quorum ? [quorum] : []), ...ofCib]];
     }),
   );
 }

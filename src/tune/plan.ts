@@ -1,6 +1,7 @@
 // Decides what `kemari tune` changes, and predicts the gaps before and after. Pure.
 import { advisedActionLimit } from '../doctor/examine-throttle.js';
-import { timeOf, type VmSettings } from '../doctor/settings.js';
+import type { VmSettings } from '../doctor/settings.js';
+import { timeOf } from '../pacemaker/fencing-settings.js';
 import { advisedTransitionDelay, EARLY_PROPERTIES, type FencingWait } from '../pacemaker/early-promotion.js';
 import { operationHazards } from '../pacemaker/hazards.js';
 import type { Advice, Change, Proposal } from './change.js';

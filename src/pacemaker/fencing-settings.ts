@@ -1,0 +1,83 @@
+// Reads the fencing configuration from the CIB of Pacemaker 2.1 and 3.0. Pure.
+import { descendants, type Element } from '../common/xml.js';
+import { isUnfenced, isYes } from './cib.js';
+import { nonPowerFenceAgent } from './power-fencing.js';
+import { time } from './quantities.js';
+import { pairsOf } from './resources.js';
+
+export interface FencingDevice {
+  readonly id: string;
+  /** `fence_ipmilan`. */
+  readonly agent: string;
+  readonly disabled: boolean;
+  /** The configured targets. Undefined if the device discovers them. */
+  readonly hosts: ReadonlySet<string> | undefined;
+  /** pcmk_delay_base for a target node, in milliseconds. */
+  readonly delayOf: (node: string) => number;
+  /** pcmk_delay_max, the limit of the random delay. */
+  readonly delay_max_ms: number;
+}
+
+export interface FencingSettings {
+  readonly fencing: boolean;
+  /** The agent of a fencing device that does not power its target off. */
+  readonly non_power_agent: string | undefined;
+  /** The cluster relies on watchdog-only SBD. */
+  readonly diskless: boolean;
+  readonly devices: ReadonlyMap<string, FencingDevice>;
+}
+
+/** Accepts up to one day. */
+const TIME = time(1, 0, 86_400_000_000);
+
+/** Returns milliseconds, or 0 if the value is missing or invalid. */
+export function timeOf(text: string | undefined): number {
+  const parsed = TIME.parse((text ?? '').trim());
+  return 'value' in parsed ? parsed.value / 1000 : 0;
+}
+
+export function readFencingSettings(cib: Element): FencingSettings {
+  const [properties] = descendants(cib, 'crm_config');
+  const values = properties ? pairsOf(properties) : new Map<string, string>();
+  const watchdog =
+    ['stonith-watchdog-timeout', 'fencing-watchdog-timeout'].map((name) => values.get(name)).find(Boolean) ??
+    '0';
+  return {
+    fencing: properties === undefined || !isUnfenced(properties),
+    non_power_agent: nonPowerFenceAgent(cib),
+    // A negative value makes Pacemaker calculate the timeout.
+    diskless: isYes(values.get('have-watchdog')) && (watchdog.startsWith('-') || timeOf(watchdog) > 0),
+    devices: new Map(
+      descendants(cib, 'primitive')
+        .filter(({ attributes }) => attributes.get('class') === 'stonith')
+        .map(readDevice)
+        .map((device) => [device.id, device]),
+    ),
+  };
+}
+
+function wordsOf(text = ''): string[] {
+  return text.split(/[;,\s]+/).filter((word) => word !== '');
+}
+
+/** Reads `n1:2;n2:5`. */
+function byNode(text: string | undefined): Map<string, string> {
+  const entries = wordsOf(text).map((entry) => /^([^:=]+)[:=](.+)$/.exec(entry));
+  return new Map(entries.flatMap((entry) => (entry ? [[entry[1] ?? '', entry[2] ?? ''] as const] : [])));
+}
+
+function readDevice(primitive: Element): FencingDevice {
+  const values = pairsOf(primitive, 'instance_attributes');
+  const base = values.get('pcmk_delay_base') ?? '';
+  const delays = byNode(base);
+  const hosts = [...wordsOf(values.get('pcmk_host_list')), ...byNode(values.get('pcmk_host_map')).keys()];
+  const isStatic = (values.get('pcmk_host_check') ?? 'static-list') === 'static-list';
+  return {
+    id: primitive.attributes.get('id') ?? '',
+    agent: primitive.attributes.get('type') ?? '',
+    disabled: pairsOf(primitive, 'meta_attributes').get('target-role')?.toLowerCase() === 'stopped',
+    hosts: isStatic && hosts.length > 0 ? new Set(hosts) : undefined,
+    delayOf: (node) => timeOf(delays.get(node) ?? base),
+    delay_max_ms: timeOf(values.get('pcmk_delay_max')),
+  };
+}

@@ -1,0 +1,55 @@
+import { expect, test } from 'vitest';
+import { parseXml } from '../../src/common/xml.js';
+import { fencingHazards } from '../../src/pacemaker/fencing-hazards.js';
+import { readFencingSettings } from '../../src/pacemaker/fencing-settings.js';
+
+type Pairs = Record<string, string>;
+const set = (name: string, pairs: Pairs) =>
+  `<${name}>${Object.entries(pairs)
+    .map(([key, value]) => `<nvpair name="${key}" value="${value}"/>`)
+    .join('')}</${name}>`;
+const device = (id: string, parameters: Pairs = {}, meta: Pairs = {}, agent = 'fence_apc') =>
+  `<primitive id="${id}" class="stonith" type="${agent}">${set('instance_attributes', parameters)}${set('meta_attributes', meta)}</primitive>`;
+const PDU = device('pdu', { pcmk_host_map: 'N1:1;n2:2' });
+
+function reasons(
+  devices: string,
+  { properties = {}, failed = [] as string[], running = [] as string[] } = {},
+) {
+  const cib = parseXml(
+    `<cib><crm_config>${set('cluster_property_set', properties)}</crm_config><nodes><node uname="n1"/></nodes>${devices}</cib>`,
+  );
+  const status = {
+    failures: failed.map((id) => ({ operation: `${id}_start_0`, node: 'n2', exit_code: 1, exit_reason: '' })),
+    instances: running.map((resource) => ({
+      resource,
+      role: 'Started',
+      node: 'n2',
+      failed: false,
+      managed: true,
+      pending: undefined,
+    })),
+  };
+  return fencingHazards(readFencingSettings(cib), status, ['n1'])
+    .map(({ reason, next_step }) => `${reason}; ${next_step}`)
+    .join('\n');
+}
+
+test('a usable device is no hazard, even before it has started or after it has recovered', () => {
+  expect(reasons(PDU)).toBe('');
+  expect(reasons(PDU, { failed: ['pdu'], running: ['pdu'] })).toBe('');
+  expect(reasons(PDU, { failed: ['pdu_2'] })).toBe('');
+  expect(reasons(PDU + device('discovers'), { failed: ['pdu'] })).toBe('');
+  expect(reasons(device('any', { pcmk_host_map: 'n2:2', pcmk_host_check: 'none' }))).toBe('');
+  expect(reasons('', { properties: { 'have-watchdog': 'true', 'stonith-watchdog-timeout': '10' } })).toBe('');
+});
+
+test('a node that cannot be fenced is a hazard', () => {
+  expect(reasons(PDU, { failed: ['pdu'] })).toMatch(/pdu has failed.*pcs stonith cleanup pdu$/);
+  expect(reasons(device('pdu', {}, { 'target-role': 'Stopped' }))).toMatch(/pcs stonith enable pdu$/);
+  expect(reasons(device('other', { pcmk_host_list: 'n2' }))).toMatch(/^no device can fence n1/);
+  expect(reasons(PDU, { properties: { 'stonith-enabled': 'false' } })).toMatch(
+    /turned off.*; run pcs property set/,
+  );
+  expect(reasons(device('san', {}, {}, 'fence_scsi'))).toMatch(/^fence_scsi does not power.*; add a level/);
+});
