@@ -21,11 +21,13 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   actions: ['supervisor', 'state', 'fencing', 'engine', 'config', 'host', 'domain', 'pacemaker', 'common'],
   disks: ['actions', 'supervisor', 'state', 'fencing', 'config', 'host', 'domain', 'pacemaker', 'common'],
   monitoring: ['supervisor', 'state', 'engine', 'pacemaker', 'common'],
+  selftest: ['config', 'resolve', 'host', 'domain', 'pacemaker', 'common'],
   libvirt: [
     ...['monitoring', 'actions', 'supervisor', 'state', 'engine'],
     ...['config', 'host', 'domain', 'pacemaker', 'common'],
   ],
   cli: [
+    'selftest',
     'libvirt',
     'witness',
     'disks',
@@ -132,6 +134,7 @@ test('only the listed modules spawn processes', async () => {
     'host/xen/installation.ts',
     'host/xen/xl.ts',
     'pacemaker/tools.ts',
+    'selftest/run.ts',
     'supervisor/client/start-supervisor.ts',
     'supervisor/syslog.ts',
   ]);

@@ -28,6 +28,7 @@ pub mod respawn;
 pub mod role;
 mod rotating_log;
 pub mod run;
+pub mod selftest;
 pub mod spec;
 pub mod sys;
 mod unix_listener;

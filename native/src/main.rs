@@ -8,7 +8,7 @@ use clap::{Parser, Subcommand};
 use kemari_engine::console::client::{self, Ending};
 use kemari_engine::guest::tpm;
 use kemari_engine::guest::xen::keeper;
-use kemari_engine::{backup, disk, report, run};
+use kemari_engine::{backup, disk, report, run, selftest};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -84,6 +84,16 @@ enum Tool {
         /// The image or the device.
         path: PathBuf,
     },
+    /// Test this host with two engines and a guest of its own, for `kemari selftest`. Prints one JSON object.
+    Selftest {
+        /// The specification of the first engine. Its firmware and its first disk must not exist yet.
+        first: PathBuf,
+        /// The specification of the second engine.
+        second: PathBuf,
+        /// Cause a fault that the test must detect.
+        #[arg(long, value_name = "FAULT")]
+        inject: Option<selftest::Fault>,
+    },
 }
 
 fn run_tool(tool: Tool) -> ExitCode {
@@ -106,6 +116,13 @@ fn run_tool(tool: Tool) -> ExitCode {
             .and_then(|identity| writeln!(std::io::stdout(), "{identity}"))
             .map(|()| ExitCode::SUCCESS)
             .map_err(|error| format!("failed to identify {}: {error}", path.display())),
+        Tool::Selftest {
+            first,
+            second,
+            inject,
+        } => selftest::run([&first, &second], inject)
+            .map(|()| ExitCode::SUCCESS)
+            .map_err(|error| report::chain(&error)),
         Tool::Console { socket } => match client::attach(&socket) {
             Ok(Ending::Left) => Ok(ExitCode::SUCCESS),
             Ok(Ending::Disconnected) => Ok(ExitCode::from(4)),

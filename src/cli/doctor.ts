@@ -7,6 +7,7 @@ import { examineFirewall } from '../doctor/examine-firewall.js';
 import { examineHost, type HostEvidence } from '../doctor/examine-host.js';
 import { examineLibvirtGuests } from '../doctor/examine-libvirt-guests.js';
 import { examineTimeoutsForSize } from '../doctor/examine-operations.js';
+import { examineSelftest } from '../doctor/examine-selftest.js';
 import { examineThrottle } from '../doctor/examine-throttle.js';
 import { examineXen } from '../doctor/examine-xen.js';
 import { examine } from '../doctor/examine.js';
@@ -20,6 +21,7 @@ import { quorumVotes } from '../pacemaker/quorum-votes.js';
 import { cib, clusterStatus, corosyncMap, fencersOf, fencingRecords } from '../pacemaker/tools.js';
 import { examineGap } from '../tune/describe.js';
 import { collectHostEvidence, syncAddressesOf } from './host-evidence.js';
+import { collectSelftestEvidence } from './selftest-evidence.js';
 import { collectGapEvidence } from './tune-evidence.js';
 import { collectXenEvidence } from './xen-evidence.js';
 
@@ -47,6 +49,7 @@ export async function doctor({ json }: { readonly json: boolean }, env: Environm
     ...throttle,
     ...gap,
     ...examineHost(host),
+    ...(await collectSelftestEvidence(host, env)).map((one) => examineSelftest(host.node, one)),
     ...examineXen(xen),
     ...timeouts,
   ];

@@ -128,6 +128,9 @@ async function inspect({ id, environment }: VmSettings, engine: EngineStatus | u
       },
       ...{ id, is_running, config_error: undefined, file_error, memory_mib: vm.memory_mib },
       xen: vm.xen && (await inspectXenVm(id, vm, engine)),
+      qemu: vm.xen
+        ? undefined
+        : { emulator: qemuOf(vm), wants_kvm: vm.accel === 'auto', config: values.config },
       bridges: linuxBridgesOf(vm),
       port_problems: await missingForPorts(vm, hostProbes()),
       is_unbootable: bootsFromLegacyVirtio(vm) && (await refusesLegacyVirtio(qemuOf(vm), vm.machine)),

@@ -36,6 +36,10 @@ export function runRoot(env: Environment): string {
   return env['KEMARI_RUN_DIR'] ?? '/run/kemari';
 }
 
+export function stateRoot(env: Environment): string {
+  return env['KEMARI_STATE_DIR'] ?? '/var/lib/kemari';
+}
+
 /** Whether the name is a safe directory name whose socket paths fit in sun_path (108 bytes, unix(7)). */
 export function isValidResourceName(resource: string): boolean {
   return /^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$/.test(resource);
@@ -50,7 +54,7 @@ export function pathsOf(resource: string, env: Environment): ResourcePaths {
     );
   }
   const runDir = `${runRoot(env)}/${resource}`;
-  const stateDir = `${env['KEMARI_STATE_DIR'] ?? '/var/lib/kemari'}/${resource}`;
+  const stateDir = `${stateRoot(env)}/${resource}`;
   const logDir = env['KEMARI_LOG_DIR'] ?? '/var/log/kemari';
   return {
     resource,

@@ -27,6 +27,9 @@ export interface HostVm {
   readonly secret_error?: string | undefined;
   /** The path of the domain XML, if it contains the display password and is not private. */
   readonly exposed_password?: string | undefined;
+  /** What the selftest must cover. Undefined for a Xen domain. */
+  readonly qemu?:
+    { readonly emulator: string; readonly wants_kvm: boolean; readonly config: string } | undefined;
   /** Defined for a Xen domain, which needs neither KVM nor the memory of dom0. */
   readonly xen?: XenVm | undefined;
   /** libvirt's definition of the same guest. `is_config`: the resource uses that very file. */

@@ -126,6 +126,14 @@ export async function queryInstalledQemu(): Promise<InstalledQemu> {
   };
 }
 
+/** The version and the distribution's build. @throws AgentError missing-requirement if the emulator does not answer. */
+export async function queryVersion(emulator: string): Promise<string> {
+  const numbers = v.object({ major: v.number(), minor: v.number(), micro: v.number() });
+  const schema = v.tuple([v.object({ qemu: numbers, package: v.string() })]);
+  const [{ qemu, package: build }] = await query(emulator, 'tcg', [{ execute: 'query-version' }], schema);
+  return `${qemu.major}.${qemu.minor}.${qemu.micro}${build === '' ? '' : ` (${build.trim()})`}`;
+}
+
 /** @throws AgentError missing-requirement if the emulator does not answer. */
 export async function queryCpus(emulator: string, wantsKvm: boolean): Promise<HostCpus> {
   const accelerator = wantsKvm ? await usableAccelerator() : 'tcg';

@@ -342,6 +342,15 @@ export const LONG_SUITES: readonly Suite[] = [
     ships_manual: true,
   },
   {
+    name: 'selftest',
+    description:
+      'kemari selftest: injected faults, the .deb on Debian 12 and 13, nested KVM on Linux 6.1 and 6.12',
+    packages: ['debootstrap', 'dpkg-dev', 'e2fsprogs', 'xz-utils', 'ovmf', 'swtpm'],
+    images: ['debian-13', 'host-vm'],
+    memory_mib: 3600,
+    vitest: [scenarios('selftest')],
+  },
+  {
     name: 'upgrade',
     description: 'Updates of QEMU, the firmware, the domain XML and Kemari under a running guest',
     packages: [...CLUSTER, ...QUORUM_DEVICE, 'debootstrap'],

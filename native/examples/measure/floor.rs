@@ -5,19 +5,16 @@ use std::io::{BufRead, stdin};
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::rc::Rc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use kemari_engine::alive::Alive;
 use kemari_engine::guest::dirty::choice;
 use kemari_engine::guest::qemu::Guest;
-use kemari_engine::guest::{
-    AfterSave, Devices, GuestEvent, Network, Platform, RunControl, Start, accel,
-};
-use kemari_engine::limits::{
-    DEVICE_STATE_MAX_BYTES, PACKET_MAX_BYTES, PACKETS_PER_TURN, QMP_TIMEOUT,
-};
+use kemari_engine::guest::{Network, Platform, RunControl, Start, accel};
+use kemari_engine::limits::{DEVICE_STATE_MAX_BYTES, PACKET_MAX_BYTES, PACKETS_PER_TURN};
 use kemari_engine::network;
 use kemari_engine::release::{Device, HostDevice};
+use kemari_engine::selftest::floor;
 use kemari_engine::spec::Spec;
 use kemari_engine::wake::Wake;
 use rustix::event::{PollFd, PollFlags, poll};
@@ -122,58 +119,17 @@ impl Floor {
         Ok(())
     }
 
-    /// Pauses the guest once and measures the pause in the same way as the engine.
     fn pause(&mut self) -> Outcome<()> {
-        while self.guest.next_event().is_some() {}
-        let paused_at = SystemTime::now();
-        self.guest.stop_and_save(AfterSave::Resume)?;
-        let saved_at = SystemTime::now();
-        self.guest.end_capture()?;
-        self.guest.read_device_state(&mut self.state)?;
-        self.guest.confirm_state()?;
-        let (stopped_at, resumed_at) = (
-            self.event_time(RunEvent::Stopped)?,
-            self.event_time(RunEvent::Resumed)?,
-        );
-        let moments = [paused_at, stopped_at, saved_at, resumed_at];
-        // Discard the sample if the host clock was stepped back.
-        if moments.is_sorted() {
-            self.times.whole_us.push(us(paused_at, resumed_at));
-            for (name, moment) in ["stop", "save", "cont"].into_iter().zip(moments.windows(2)) {
-                let part_us = us(moment[0], moment[1]);
-                self.times.parts_us.entry(name).or_default().push(part_us);
+        if let Some(parts) = floor::pause(&mut self.guest, &mut self.state)? {
+            self.times.whole_us.push(us(parts.iter().sum()));
+            for (name, part) in ["stop", "save", "cont"].into_iter().zip(parts) {
+                self.times.parts_us.entry(name).or_default().push(us(part));
             }
         }
         Ok(())
     }
-
-    /// Waits for QEMU's STOP or RESUME event and returns its timestamp.
-    fn event_time(&mut self, what: RunEvent) -> Outcome<SystemTime> {
-        let wanted = |event: &GuestEvent| time_of(event, what).is_some();
-        let event = self
-            .guest
-            .monitor
-            .wait_event("STOP or RESUME event", QMP_TIMEOUT, wanted)?;
-        let since = time_of(&event, what).ok_or("unexpected QMP event")?;
-        Ok(SystemTime::UNIX_EPOCH + since)
-    }
 }
 
-#[derive(Clone, Copy)]
-enum RunEvent {
-    Stopped,
-    Resumed,
-}
-
-fn time_of(event: &GuestEvent, what: RunEvent) -> Option<Duration> {
-    match (event, what) {
-        (GuestEvent::Stopped(at), RunEvent::Stopped)
-        | (GuestEvent::Resumed(at), RunEvent::Resumed) => Some(*at),
-        _ => None,
-    }
-}
-
-fn us(from: SystemTime, to: SystemTime) -> u64 {
-    let span = to.duration_since(from).unwrap_or_default();
+fn us(span: Duration) -> u64 {
     u64::try_from(span.as_micros()).unwrap_or(u64::MAX)
 }

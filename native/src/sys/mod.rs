@@ -13,12 +13,14 @@ pub mod link_events;
 mod macvtap;
 pub mod memory;
 pub mod memory_lock;
+pub mod namespace;
 #[cfg(test)]
 pub mod page_cache;
 pub mod pagemap;
 pub mod process;
 pub mod send_queue;
 pub mod smc;
+pub mod starved;
 pub mod userfault;
 pub mod wake_latency;
 pub mod xen;

@@ -44,6 +44,7 @@ const LAYERS: &[&[&str]] = &[
     &["role"],
     &["host"],
     &["run"],
+    &["selftest"],
 ];
 
 static GRAPH: LazyLock<Graph> = LazyLock::new(|| imports::graph(&source()));
@@ -102,8 +103,8 @@ fn files_form_no_import_cycle() {
 #[test]
 fn only_the_host_depends_on_a_hypervisor() {
     let (qemu, xen) = (name("guest::qemu"), name("guest::xen"));
-    // `GuestError` carries their errors. QEMU is also Xen's device model.
-    let allowed = ["guest::xen", "guest::error", "host", "run"].map(name);
+    // `GuestError` carries their errors. QEMU is also Xen's device model. The selftest examines QEMU itself.
+    let allowed = ["guest::xen", "guest::error", "host", "run", "selftest"].map(name);
     let others = imports_where(&GRAPH, |from, to| {
         (to.starts_with(&xen) || (to.starts_with(&qemu) && !from.starts_with(&qemu)))
             && !allowed.iter().any(|prefix| from.starts_with(prefix))

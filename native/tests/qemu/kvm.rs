@@ -4,7 +4,6 @@ mod checkpoints;
 mod clocks;
 pub mod firmware;
 mod interrupts;
-mod starved;
 
 use std::io::Write;
 use std::process::{Command, Stdio};
@@ -22,6 +21,7 @@ use kemari_engine::guest::{AfterSave, Devices, Memory, RunControl};
 use kemari_engine::limits::{DEVICE_STATE_MAX_BYTES, PAGE_BYTES};
 use kemari_engine::page_set::PageSet;
 use kemari_engine::report::chain;
+use kemari_engine::selftest::device_state;
 use serde_json::json;
 
 /// Length of each pause.
@@ -134,20 +134,11 @@ fn kvmclock_advances_while_the_guest_is_paused() {
     });
 }
 
-/// Reads kvmclock from the saved device state. It is the first field of its section
-/// (`kvmclock_vmsd`, hw/i386/kvm/clock.c).
+/// Reads kvmclock from the saved device state.
 fn kvmclock(guest: &mut Guest) -> Option<Duration> {
-    /// The length-prefixed section name. The instance id and version follow it.
-    const HEAD: &[u8] = b"\x08kvmclock";
-    const BETWEEN: usize = 8;
     let mut state = vec![0; DEVICE_STATE_MAX_BYTES];
     guest.stop_and_save(AfterSave::StayPaused).expect("save");
     guest.end_capture().expect("release");
     let length = guest.read_device_state(&mut state).expect("a state");
-    let at = state[..length]
-        .windows(HEAD.len())
-        .position(|window| window == HEAD)?;
-    let field = &state[at + HEAD.len() + BETWEEN..];
-    let nanoseconds = u64::from_be_bytes(*field.first_chunk().expect("a field"));
-    Some(Duration::from_nanos(nanoseconds))
+    device_state::kvmclock(&state[..length])
 }

@@ -1,3 +1,4 @@
+import { FAULTS } from '../../selftest/checks.js';
 import type { Command } from './command.js';
 
 /** Commands that prepare a host or a VM. */
@@ -71,6 +72,41 @@ export const setupCommands: readonly Command[] = [
         json: given.switches.has('json'),
         allowed: { qemu_commandline: given.switches.has('allow-qemu-commandline') },
       }),
+  },
+  {
+    name: 'selftest',
+    summary: "Test this host's kernel, QEMU and accelerator",
+    description:
+      "Run a primary and a secondary with a small test guest, and check the checkpoints, output commit, failover and each assumption about QEMU. The test needs no cluster, takes under a minute, and is safe beside running VMs. With a file, it uses that domain's QEMU, machine type, CPU model and devices, but none of its disks or networks.",
+    kind: 'operator',
+    arguments: [{ name: 'file', required: false, summary: 'libvirt domain XML' }],
+    options: [
+      { name: 'tracker', value: 'NAME', summary: 'Use this value of the parameter tracker (default: auto)' },
+      {
+        name: 'inject',
+        value: 'FAULT',
+        summary: `Prove that the test detects a fault: ${FAULTS.join(', ')}`,
+      },
+    ],
+    switches: [{ name: 'json', summary: 'Print one JSON object, for a bug report' }],
+    examples: [
+      ['kemari selftest', 'Run on each node, and again after an update of QEMU or the kernel'],
+      ['kemari selftest /etc/kemari/vm1.xml', 'Test the hardware of one VM'],
+    ],
+    codes: [
+      [0, 'Every check that applies to this host has passed.'],
+      [1, 'A check has failed, or the test could not run.'],
+    ],
+    run: async (env, given) =>
+      (await import('../selftest.js')).selftest(
+        {
+          file: given.arguments[0],
+          tracker: given.options.get('tracker')?.at(-1),
+          inject: given.options.get('inject')?.at(-1),
+          json: given.switches.has('json'),
+        },
+        env,
+      ),
   },
   {
     name: 'import',

@@ -1,11 +1,11 @@
 //! Accesses an engine's guest RAM through `/proc`.
 
-use std::collections::HashSet;
-use std::fs::{self, File};
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::fs::File;
+use std::os::unix::fs::FileExt;
 use std::thread;
 use std::time::Duration;
 
+use kemari_engine::selftest::ram;
 use serde_json::json;
 
 use super::engine::Engine;
@@ -24,20 +24,12 @@ impl Ram {
     }
 
     fn read(file: &File) -> Self {
-        let bytes = file.metadata().expect("size").len();
-        let mut content = vec![0; usize::try_from(bytes).expect("fits")];
-        file.read_exact_at(&mut content, 0).expect("read guest RAM");
-        Self(content)
+        Self(ram::read(file).expect("read guest RAM"))
     }
 
     /// The page numbers that differ from `other`.
     pub fn differing_pages(&self, other: &Self) -> Vec<usize> {
-        let pages = self.0.chunks(PAGE_BYTES).zip(other.0.chunks(PAGE_BYTES));
-        pages
-            .enumerate()
-            .filter(|(_, (one, two))| one != two)
-            .map(|(number, _)| number)
-            .collect()
+        ram::differing_pages(&self.0, &other.0)
     }
 
     /// Corrupts one byte of `page` without notifying the engine.
@@ -69,25 +61,7 @@ impl Ram {
 }
 
 fn file_of(engine: &Engine) -> File {
-    let folder = format!("/proc/{}/fd", engine.pid());
-    let found: Vec<_> = fs::read_dir(&folder)
-        .expect("descriptors")
-        .filter_map(|entry| Some(entry.ok()?.path()))
-        .filter(|path| {
-            fs::read_link(path)
-                .is_ok_and(|target| target.to_string_lossy().starts_with("/memfd:kemari-ram"))
-        })
-        .filter_map(|path| Some((fs::metadata(&path).ok()?.ino(), path)))
-        .collect();
-    // Several descriptors may refer to the same memfd.
-    let inodes: HashSet<u64> = found.iter().map(|(inode, _)| *inode).collect();
-    assert_eq!(inodes.len(), 1, "one guest, one memory file: {found:?}");
-    let mut options = File::options();
-    options
-        .read(true)
-        .write(true)
-        .open(&found[0].1)
-        .expect("open guest RAM")
+    ram::open(engine.pid()).expect("open guest RAM")
 }
 
 /// Switches over and compares RAM while the guest is paused on both nodes. `proxy` must be in front of `second`.

@@ -6,19 +6,13 @@ use kemari_engine::guest::accel::Accel;
 use kemari_engine::guest::dirty::choice::Kind;
 use kemari_engine::guest::qemu::Guest;
 use kemari_engine::guest::{AfterSave, Devices, GuestError, RunControl, RunState, Vm};
+use kemari_engine::selftest::device_state::rtc_index;
 use serde_json::json;
 
 use super::firmware::{self, COMMAND, Command, RTC_INDEX, boot, checkpoint, execute, status};
 use super::in_kvm_lab;
 use crate::common::eventually;
 use crate::common::guest::start;
-
-/// Reads `cmos_index` from a device state. It follows the section's name, instance, version and 128 bytes of CMOS memory.
-fn rtc_index(state: &[u8]) -> u8 {
-    const NAME: &[u8] = b"\x0bmc146818rtc";
-    let at = state.windows(NAME.len()).position(|bytes| bytes == NAME);
-    state[at.expect("an RTC section") + NAME.len() + 8 + 128]
-}
 
 /// QEMU asks KVM to queue writes to the RTC's index port, and a save does not flush that queue.
 #[test]
@@ -28,7 +22,7 @@ fn checkpoint_contains_a_write_that_kvm_could_coalesce() {
         let mut is_saved = |command| {
             execute(&mut guest, command);
             let state = checkpoint(&mut guest, AfterSave::Resume).expect("checkpoint");
-            rtc_index(&state) == RTC_INDEX
+            rtc_index(&state).expect("an RTC section") == RTC_INDEX
         };
         assert!(is_saved(Command::Select), "without a started device");
         assert!(!is_saved(Command::StartVirtio), "overwritten");

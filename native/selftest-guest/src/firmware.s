@@ -1,0 +1,465 @@
+# Real-mode firmware for an i440fx or q35 machine. lib.rs describes it, and defines the values in braces.
+.pushsection .rodata.kemari_selftest_firmware, "a"
+.globl KEMARI_SELFTEST_FIRMWARE
+KEMARI_SELFTEST_FIRMWARE:
+.code16
+
+.set .LSEQUENCE, {STATUS}           # the fields of Status
+.set .LSTAMP, {STATUS}+4
+.set .LPREVIOUS_STAMP, {STATUS}+8
+.set .LROUNDS, {STATUS}+12
+.set .LSTEP, {STATUS}+16
+.set .LWRITES, {STATUS}+20
+.set .LBAD_READS, {STATUS}+24
+.set .LTSC, {STATUS}+28
+.set .LHANDLED, {STATUS}+32
+.set .LIPI, 0                       # indexes into INTERRUPTS; the vectors start at 0x40
+.set .LTIMER, 1
+.set .LDISK, 2
+.set .LRTC, 3
+.set .LINIT, 4
+.set .LPIT, 5
+.set .LNIC, 6
+
+.set .LLOAD, 0x600
+.set .LHAS_X2APIC, 0x601
+.set .LDISK_AVAILABLE, 0x602        # address of the available ring
+.set .LDISK_HEADER, 0x700
+.set .LDISK_STATUS, 0x710
+.set .LWRITE_BUFFER, 0x800
+.set .LLAST_WRITES, 0xa00           # one number for each sector
+.set .LPVCLOCK, 0x1000              # only KVM writes to this page
+.set .LPACKET, 0x2000               # virtio header, then the frame
+.set .LETHERNET, .LPACKET+10
+.set .LIP, .LETHERNET+14
+.set .LUDP, .LIP+20
+.set .LMESSAGE, .LUDP+8
+.set .LDISK_RING, 0x5000
+.set .LRX_RING, 0x8000
+.set .LTX_RING, 0xb000
+.set .LAVAILABLE, 0x1002            # offsets of the indexes in a ring of 256 entries
+.set .LUSED, 0x2002
+.set .LHOT_PAGES, 0x100000
+.set .LREAD_BUFFERS, 0x800000       # only QEMU writes to these 8 MiB
+.set .LVIDEO, 0xd0000000
+.set .LNIC_PORTS, 0xc200
+.set .LDISK_PORTS, 0xc300
+
+.macro out_to port, value, register
+    mov $\port, %dx
+    mov $\value, \register
+    out \register, %dx
+.endm
+
+# Writes a register of the PCI device whose configuration address is in esi.
+.macro configure register, value
+    lea \register(%esi), %eax
+    mov $0xcf8, %dx
+    out %eax, %dx
+    out_to 0xcfc, \value, %eax
+.endm
+
+# Prepares a legacy virtio device. Its MSI-X entry 0 interrupts vCPU 1.
+.macro prepare_virtio slot, ports, table, interrupt
+    movzbl %cs:\slot, %esi
+    shl $11, %esi
+    or $0x80000000, %esi
+    configure 0x10, \ports
+    configure 0x14, \table
+    configure 0x04, 7               # I/O, memory and bus master
+    call .Lenable_msix
+    mov $\table, %ebx
+    movl $0xfee01000, %fs:(%ebx)
+    movl $(0x40+\interrupt), %fs:8(%ebx)
+    movl $0, %fs:12(%ebx)
+.endm
+
+# Every slot of a queue's available ring is 0, so each request starts at descriptor 0.
+.macro prepare_queue ports, number, ring
+    out_to (\ports+14), \number, %ax
+    out_to (\ports+8), (\ring>>12), %eax
+    out_to (\ports+22), 0, %ax
+.endm
+
+.macro descriptor at, address, bytes, flags
+    movl $\address, \at
+    movl $\bytes, \at+8
+    movl $\flags, \at+12            # the upper half is the next descriptor
+.endm
+
+.macro apic register, value, target=0
+    mov $\register, %ecx
+    mov $\target, %edx
+    mov $\value, %eax
+    call .Lwrite_apic
+.endm
+
+.macro start_vcpu number, entry
+    apic 0x30, 0x4500, \number      # INIT
+    apic 0x30, (0x46f0+(\entry>>12)), \number
+.endm
+
+# Sends a pin of the I/O APIC to vCPU 1.
+.macro route pin, entry
+    mov $0xfec00000, %ebx
+    movl $(0x11+2*\pin), %fs:(%ebx)
+    movl $0x01000000, %fs:0x10(%ebx)
+    movl $(0x10+2*\pin), %fs:(%ebx)
+    movl $\entry, %fs:0x10(%ebx)
+.endm
+
+.macro install interrupt, handler
+    movw $(\handler - KEMARI_SELFTEST_FIRMWARE), ((0x40+\interrupt)*4)
+    movw $0xf000, ((0x40+\interrupt)*4+2)
+.endm
+
+.macro begin_step interrupt
+    movl $\interrupt, .LSTEP
+    mov (.LHANDLED+\interrupt*4), %ebx
+.endm
+
+.macro await_step interrupt
+1:  call .Lsleep
+    cmp (.LHANDLED+\interrupt*4), %ebx
+    je 1b
+.endm
+
+.macro end_handler interrupt
+    call .Lend_interrupt
+    incl (.LHANDLED+\interrupt*4)
+    iret
+.endm
+
+.macro swap one, other, register
+    mov \one, \register
+    xchg \other, \register
+    mov \register, \one
+.endm
+
+# vCPU 0 starts here.
+    cli
+    mov $0x4000, %sp
+    call .Lprepare_vcpu
+    out_to 0x21, 0xff, %al          # mask the PICs
+    out_to 0xa1, 0xff, %al
+    xor %edx, %edx
+    mov $0x4b564d01, %ecx           # MSR_KVM_SYSTEM_TIME_NEW, which TCG ignores
+    mov $(.LPVCLOCK+1), %eax
+    wrmsr
+    install .LIPI, .Lipi
+    install .LTIMER, .Ltimer
+    install .LDISK, .Ldisk
+    install .LRTC, .Lrtc
+    install .LPIT, .Lpit
+    install .LNIC, .Lnic
+    apic 0x3e, 0xb                  # timer: undivided, one-shot
+    apic 0x32, (0x40+.LTIMER)
+    begin_step .LINIT
+    start_vcpu 1, 0x1000
+    await_step .LINIT
+
+    mov $0x80000000, %esi           # search the root bus for QEMU's standard VGA
+1:  mov %esi, %eax
+    mov $0xcf8, %dx
+    out %eax, %dx
+    mov $0xcfc, %dx
+    in %dx, %eax
+    cmp $0x11111234, %eax
+    jne 2f
+    configure 0x10, .LVIDEO
+    configure 0x04, 2
+    movb $1, {HAS_VIDEO}
+2:  add $0x100, %si
+    jnz 1b
+
+    prepare_virtio ({SLOTS}+1), .LDISK_PORTS, 0xe0000000, .LDISK
+    prepare_queue .LDISK_PORTS, 0, .LDISK_RING
+    mov $(.LDISK_PORTS+12), %dx     # the number of descriptors depends on the machine type
+    in %dx, %ax
+    shl $4, %ax
+    add $.LDISK_RING, %ax
+    mov %ax, .LDISK_AVAILABLE
+    descriptor .LDISK_RING, .LDISK_HEADER, 16, 0x10001
+    descriptor (.LDISK_RING+16), 0, 512, 0x20000
+    descriptor (.LDISK_RING+32), .LDISK_STATUS, 1, 2
+    out_to (.LDISK_PORTS+18), 7, %al    # DRIVER_OK
+
+    prepare_virtio {SLOTS}, .LNIC_PORTS, 0xe0001000, .LNIC
+    prepare_queue .LNIC_PORTS, 0, .LRX_RING
+    prepare_queue .LNIC_PORTS, 1, .LTX_RING
+    descriptor .LRX_RING, .LPACKET, 2048, 2
+    descriptor .LTX_RING, .LPACKET, (.LMESSAGE-.LPACKET+{MESSAGE_BYTES}), 0
+    out_to (.LNIC_PORTS+18), 7, %al
+    movw $1, .LRX_RING+.LAVAILABLE
+    out_to (.LNIC_PORTS+16), 0, %ax
+
+# The first tick shows that the NIC is ready. QEMU drops earlier packets.
+    route 8, (0x8040+.LRTC)         # level-triggered: a later tick cannot replace a lost one
+    out_to 0x70, 0x0a, %al          # RTC: periodic interrupts at 32 Hz
+    out_to 0x71, 0x2b, %al
+    out_to 0x70, 0x0b, %al
+    out_to 0x71, 0x42, %al
+    route 2, (0x40+.LPIT)
+    out_to 0x43, 0x34, %al          # PIT: the BIOS period of 55 ms
+    out_to 0x40, 0, %al
+    out_to 0x40, 0, %al
+
+# A round repeats the steps until the RTC has ticked.
+.Lround:
+    mov .LHANDLED+.LRTC*4, %edi
+.Lsteps:
+    cmpb ${IDLE}, .LLOAD
+    jne 1f
+    mov $20000000, %eax             # 20 ms
+    call .Lsleep_for
+    jmp .Lround
+1:  call .Lwrite_memory
+    begin_step .LIPI
+    cmpb $0, {OMIT_IPI}
+    jne 2f
+    apic 0x30, (0x40+.LIPI), 1
+2:  await_step .LIPI
+    call .Luse_disk
+    begin_step .LINIT
+    start_vcpu 2, 0x2000
+    await_step .LINIT
+    cmp .LHANDLED+.LRTC*4, %edi
+    je .Lsteps
+    incl .LROUNDS
+    jmp .Lround
+
+# Changes 16 pages each time, one page rarely, and one page of video memory.
+.Lwrite_memory:
+    rdtsc
+    shrd ${TSC_SHIFT}, %edx, %eax
+    mov %eax, .LTSC
+    mov $.LHOT_PAGES, %eax
+1:  incl %fs:(%eax)
+    add $0x1000, %ax
+    jnz 1b
+    imul $(37*4096), .LHANDLED+.LINIT*4, %eax
+    and $0xfff000, %eax
+    lock incl %fs:{COLD_PAGES}(%eax)
+    and $0x7ff000, %eax
+    or $.LVIDEO, %eax
+    incl %fs:(%eax)
+    ret
+
+# Verifies the sector that is next in turn, and then overwrites it. A read therefore finds a lost write and a write from the future.
+.Luse_disk:
+    mov .LWRITES, %bp
+    and $({SECTORS}-1), %bp
+    mov %bp, .LDISK_HEADER+8
+    shl $2, %bp
+    imul $(9*512), .LHANDLED+.LINIT*4, %esi
+    and $0x7ffe00, %esi
+    add $.LREAD_BUFFERS, %esi
+    movb $0, .LDISK_HEADER          # read
+    movw $3, .LDISK_RING+28
+    call .Ldisk_request
+    mov %fs:(%esi), %eax
+    cmp .LLAST_WRITES(%bp), %eax
+    je 1f
+    incl .LBAD_READS
+1:  cmpb ${WRITING}, .LLOAD
+    jne 1f
+    mov .LWRITES, %eax
+    inc %eax
+    mov %eax, .LLAST_WRITES(%bp)
+    mov $.LWRITE_BUFFER, %esi
+    mov %eax, (%si)
+    movb $1, .LDISK_HEADER          # write
+    movw $1, .LDISK_RING+28
+    call .Ldisk_request
+    incl .LWRITES
+1:  ret
+
+# Runs the request with the buffer at esi.
+.Ldisk_request:
+    mov %esi, .LDISK_RING+16
+    movb $0xff, .LDISK_STATUS
+    begin_step .LDISK
+    movzwl .LDISK_AVAILABLE, %eax
+    incw 2(%eax)
+    out_to (.LDISK_PORTS+16), 0, %ax
+2:  await_step .LDISK
+    cmpb $0xff, .LDISK_STATUS       # an emulated host can deliver an interrupt twice
+    je 2b
+    ret
+
+.Lsleep:
+    mov $500000, %eax               # 0.5 ms
+.Lsleep_for:
+    push %ebx
+    mov .LHANDLED+.LTIMER*4, %ebx
+    mov $0x38, %ecx
+    xor %edx, %edx
+    call .Lwrite_apic
+1:  sti
+    hlt
+    cli
+    cmp .LHANDLED+.LTIMER*4, %ebx
+    je 1b
+    pop %ebx
+    ret
+
+.Lipi:
+    end_handler .LIPI
+.Ltimer:
+    end_handler .LTIMER
+.Ldisk:
+    end_handler .LDISK
+.Lpit:
+    end_handler .LPIT
+.Lrtc:
+    pushal
+    movb $0, {RTC_INDEX}
+    out_to 0x70, 0x0c, %al          # reading this register lowers the line
+    in $0x71, %al
+    out_to 0x70, 0x5a, %al          # KVM could queue this write
+    mov %al, {RTC_INDEX}
+    popal
+    end_handler .LRTC
+
+# One buffer alternates between the two queues, so the receive ring is full until the reply has left.
+.Lnic:
+    pushal
+    mov .LRX_RING+.LUSED, %bx
+    cmp .LTX_RING+.LAVAILABLE, %bx
+    je 1f
+    call .Lanswer
+    mov %bx, .LTX_RING+.LAVAILABLE
+    out_to (.LNIC_PORTS+16), 1, %ax
+1:  mov .LTX_RING+.LUSED, %bx
+    inc %bx
+    cmp .LRX_RING+.LAVAILABLE, %bx
+    je 1f
+    mov %bx, .LRX_RING+.LAVAILABLE
+    out_to (.LNIC_PORTS+16), 0, %ax
+1:  popal
+    call .Lend_interrupt
+    iret
+
+# Turns the request into its reply. The lengths and the IP checksum stay the same.
+.Lanswer:
+    movw $0, .LPACKET
+    cmpw $0x0008, .LETHERNET+12
+    jne .Lforeign
+    cmpw ${PORT}, .LUDP+2
+    jne .Lforeign
+1:  pause
+    mov $1, %al
+    mov $2, %cl
+    lock cmpxchg %cl, {HOLD_INPUT}
+    test %al, %al
+    jnz 1b
+    mov .LSEQUENCE, %ecx
+    inc %ecx
+    cmp .LMESSAGE, %ecx
+    jne 1f
+    rdtsc
+    xchg .LSTAMP, %eax
+    mov %eax, .LPREVIOUS_STAMP
+    mov .LMESSAGE+4, %al
+    mov %al, .LLOAD
+    mov %ecx, .LSEQUENCE
+1:  mov ${STATUS}, %si
+    mov $(.LMESSAGE+{MESSAGE_BYTES}-{STATUS_BYTES}), %di
+    mov $({STATUS_BYTES}/4), %cx
+    rep movsl
+    swap .LETHERNET, (.LETHERNET+6), %eax
+    swap (.LETHERNET+4), (.LETHERNET+10), %ax
+    swap (.LIP+12), (.LIP+16), %eax
+    swap .LUDP, (.LUDP+2), %ax
+    movw $0, .LUDP+6                # no checksum
+    ret
+.Lforeign:
+    orb $1, .LETHERNET+6            # a bridge drops a frame from a multicast address
+    ret
+
+# Gives fs access to all addresses, and enables the local APIC. The other segments have been 0 since the reset.
+.Lprepare_vcpu:
+    lgdtl %cs:(.Lflat - KEMARI_SELFTEST_FIRMWARE)
+    mov %cr0, %eax
+    inc %ax
+    mov %eax, %cr0
+    mov $8, %bx
+    mov %bx, %fs
+    dec %ax
+    mov %eax, %cr0
+    mov $1, %eax
+    cpuid
+    bt $21, %ecx
+    jnc 1f
+    movb $1, .LHAS_X2APIC
+    mov $0x1b, %ecx
+    rdmsr
+    or $0xc00, %eax
+    wrmsr
+1:  apic 0x0f, 0x1ff
+    ret
+
+.Lend_interrupt:
+    pushal
+    apic 0x0b, 0
+    popal
+    ret
+
+# Writes eax to the local APIC's register ecx. edx is the destination of an IPI.
+.Lwrite_apic:
+    cmpb $0, .LHAS_X2APIC
+    je 1f
+    add $0x800, %cx
+    wrmsr
+    ret
+1:  shl $4, %cx
+    add $0xfee00000, %ecx
+    cmp $0x300, %cx
+    jne 1f
+    shl $24, %edx
+    mov %edx, %fs:0x10(%ecx)
+1:  mov %eax, %fs:(%ecx)
+    ret
+
+# MSI-X is the first capability of the device at esi.
+.Lenable_msix:
+    lea 0x34(%esi), %eax
+    mov $0xcf8, %dx
+    out %eax, %dx
+    mov $0xcfc, %dx
+    in %dx, %al
+    movzbl %al, %eax
+    or %esi, %eax
+    mov $0xcf8, %dx
+    out %eax, %dx
+    out_to 0xcfe, 0x8000, %ax
+    ret
+
+# The unused first descriptor holds the operand of lgdt. The second is a flat data segment.
+.Lflat:
+    .word 15
+    .long 0xf0000 + (.Lflat - KEMARI_SELFTEST_FIRMWARE)
+    .word 0
+    .quad 0x00cf93000000ffff
+
+# vCPU 1 starts here.
+.org KEMARI_SELFTEST_FIRMWARE + 0x1000
+    ljmp $0xf000, $(1f - KEMARI_SELFTEST_FIRMWARE)
+1:  mov $0x5000, %sp
+    call .Lprepare_vcpu
+    incl .LHANDLED+.LINIT*4
+    sti
+1:  hlt
+    jmp 1b
+
+# vCPU 2 starts here.
+.org KEMARI_SELFTEST_FIRMWARE + 0x2000
+    incl .LHANDLED+.LINIT*4
+1:  hlt
+    jmp 1b
+
+.org KEMARI_SELFTEST_FIRMWARE + 0xfff0
+    ljmp $0xf000, $0
+.org KEMARI_SELFTEST_FIRMWARE + 0x10000
+.code64
+.popsection

@@ -1,0 +1,166 @@
+//! The guest of `kemari selftest`: 64 KiB of real-mode firmware for three vCPUs, which `firmware.s` defines.
+//!
+//! | vCPU | Work |
+//! |---|---|
+//! | 0 | Writes RAM and video memory, and uses the disk. Causes one interrupt after another, and stops for good if one is lost |
+//! | 1 | Handles these interrupts and the PIT's, and answers each [`Request`] |
+//! | 2 | Starts again at each INIT from vCPU 0 |
+//!
+//! The guest stays in real mode, because some nested hosts can run nothing else under KVM.
+
+use std::arch::global_asm;
+
+/// The UDP port on which the guest answers, at any IPv4 address.
+pub const PORT: u16 = 7;
+/// The size of a request and of its reply.
+pub const MESSAGE_BYTES: usize = REQUEST_BYTES + STATUS_BYTES;
+const REQUEST_BYTES: usize = 8;
+
+/// Guest address of the [`Status`].
+pub const STATUS: usize = 0x500;
+/// Its size.
+pub const STATUS_BYTES: usize = 56;
+/// Guest address of a byte. While it is 1, the guest does not take the next request. The guest then changes it to 2.
+pub const HOLD_INPUT: usize = 0x580;
+/// Guest address of a byte. If it is set, vCPU 0 waits for an IPI without sending it.
+pub const OMIT_IPI: usize = 0x581;
+/// Guest address of a byte. Unless it is 0, it equals the last write to the RTC's index register.
+pub const RTC_INDEX: usize = 0x582;
+/// Guest address of a byte that is set if the guest has found a video adapter.
+pub const HAS_VIDEO: usize = 0x583;
+/// The guest address from which only vCPU 0 writes, and rarely twice to the same page.
+pub const COLD_PAGES: usize = 16 << 20;
+
+/// The interrupts that the guest counts.
+pub const INTERRUPTS: [&str; 6] = ["IPI", "APIC timer", "virtio", "RTC", "INIT", "PIT"];
+/// An index into [`INTERRUPTS`].
+pub const TIMER: usize = 1;
+/// An index into [`INTERRUPTS`].
+pub const RTC: usize = 3;
+/// An index into [`INTERRUPTS`].
+pub const INIT: usize = 4;
+/// An index into [`INTERRUPTS`].
+pub const PIT: usize = 5;
+/// [`Status::tsc`] omits this many low bits.
+pub const TSC_SHIFT: u32 = 16;
+
+/// The guest writes this many sectors in turn.
+pub const SECTORS: u32 = 64;
+
+const SLOTS: usize = 0xffe0;
+
+global_asm!(
+    include_str!("firmware.s"),
+    PORT = const PORT.swap_bytes(),
+    MESSAGE_BYTES = const MESSAGE_BYTES,
+    STATUS = const STATUS,
+    STATUS_BYTES = const STATUS_BYTES,
+    HOLD_INPUT = const HOLD_INPUT,
+    OMIT_IPI = const OMIT_IPI,
+    RTC_INDEX = const RTC_INDEX,
+    HAS_VIDEO = const HAS_VIDEO,
+    COLD_PAGES = const COLD_PAGES,
+    TSC_SHIFT = const TSC_SHIFT,
+    SECTORS = const SECTORS,
+    SLOTS = const SLOTS,
+    IDLE = const Load::Idle as u8,
+    WRITING = const Load::Writing as u8,
+    options(att_syntax)
+);
+
+// SAFETY: firmware.s defines this symbol as 64 KiB of read-only data.
+unsafe extern "C" {
+    safe static KEMARI_SELFTEST_FIRMWARE: [u8; 0x10000];
+}
+
+/// The image for a machine with 32 MiB of RAM. Its NIC and its disk are legacy virtio devices in these slots of the root bus.
+pub fn firmware(nic_slot: u8, disk_slot: u8) -> Vec<u8> {
+    let mut image = KEMARI_SELFTEST_FIRMWARE.to_vec();
+    image[SLOTS..SLOTS + 2].copy_from_slice(&[nic_slot, disk_slot]);
+    image
+}
+
+/// The initial contents of the disk. A sector starts with the number of the last write. The rest makes a read change RAM.
+pub fn disk() -> Vec<u8> {
+    let mut sector = [0x5a; 512];
+    sector[..4].fill(0);
+    sector.repeat(SECTORS as usize)
+}
+
+/// What vCPU 0 does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Load {
+    /// It sleeps.
+    Idle,
+    /// It runs its rounds, but does not write to the disk.
+    Reading,
+    /// It also writes to the disk.
+    Writing,
+}
+
+/// The payload of a datagram to the guest.
+#[derive(Debug, Clone, Copy)]
+pub struct Request {
+    /// The guest accepts the request once, and only if this number follows [`Status::sequence`]. It replies in any case.
+    pub sequence: u32,
+    /// The load from now on.
+    pub load: Load,
+}
+
+impl Request {
+    /// Encodes the request.
+    pub fn encode(self) -> [u8; MESSAGE_BYTES] {
+        let mut message = [0; MESSAGE_BYTES];
+        message[..4].copy_from_slice(&self.sequence.to_le_bytes());
+        message[4] = self.load as u8;
+        message
+    }
+
+    /// Returns the sequence number of the request that `message` answers, and the guest's status after that request.
+    pub fn decode_reply(message: &[u8]) -> Option<(u32, Status)> {
+        let status = message.get(REQUEST_BYTES..)?.try_into().ok()?;
+        let sequence = u32::from_le_bytes(*message.first_chunk()?);
+        Some((sequence, Status::decode(status)))
+    }
+}
+
+/// The guest's counters.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Status {
+    /// The number of the last accepted request.
+    pub sequence: u32,
+    /// The low half of the TSC at that request. A guest that is rolled back and accepts it again has another stamp.
+    pub stamp: u32,
+    /// The stamp of the request before it.
+    pub previous_stamp: u32,
+    /// Completed rounds. A round includes every interrupt except the PIT's.
+    pub rounds: u32,
+    /// The interrupt that vCPU 0 has caused last, as an index into [`INTERRUPTS`].
+    pub step: u32,
+    /// Completed disk writes.
+    pub writes: u32,
+    /// Disk reads that did not return the last write to their sector.
+    pub bad_reads: u32,
+    /// A recent TSC value of vCPU 0, while it runs its rounds.
+    pub tsc: u32,
+    /// The count of each of the [`INTERRUPTS`].
+    pub handled: [u32; INTERRUPTS.len()],
+}
+
+impl Status {
+    /// Decodes the bytes at [`STATUS`].
+    pub fn decode(bytes: &[u8; STATUS_BYTES]) -> Self {
+        let field = |index: usize| u32::from_le_bytes(bytes.as_chunks().0[index]);
+        Self {
+            sequence: field(0),
+            stamp: field(1),
+            previous_stamp: field(2),
+            rounds: field(3),
+            step: field(4),
+            writes: field(5),
+            bad_reads: field(6),
+            tsc: field(7),
+            handled: std::array::from_fn(|index| field(8 + index)),
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! `kemari selftest`: tests this host's kernel, QEMU and accelerator with the guest of `kemari_selftest_guest`.
+//!
+//! ```text
+//!  1. this process ── QEMU                 assumptions.rs, floor.rs and checkpoints.rs use the engine's VM interface
+//!  2. client ── bridge ─┬─ engine ── QEMU  pair.rs uses the control sockets of two engine processes
+//!                       └─ engine ── QEMU
+//! ```
+//! The test injects each [`Fault`] from the outside. An engine that runs a VM contains no code for them.
+
+mod assumptions;
+mod checkpoints;
+mod client;
+pub mod device_state;
+mod engine;
+mod fault;
+pub mod floor;
+mod pair;
+pub mod ram;
+mod results;
+mod test_guest;
+mod wait;
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::Path;
+
+use kemari_selftest_guest as firmware;
+use rustix::process::{Signal, set_parent_process_death_signal};
+use uuid::Uuid;
+
+pub use self::fault::Fault;
+pub use self::results::{Check, Results, Verdict};
+use self::results::{Outcome, Selection};
+use self::test_guest::TestGuest;
+use crate::alive::Alive;
+use crate::guest::dirty::choice;
+use crate::guest::{Platform, accel};
+use crate::run::first_status;
+use crate::spec::{DiskSource, Properties, Spec};
+use crate::sys::namespace;
+
+/// The fewest checkpoints that a slow host loads.
+const CHECKPOINTS_MIN: usize = 4;
+
+/// Runs all checks and prints the [`Results`]. `specs` are the specification files of the two engines.
+///
+/// # Errors
+/// Fails only if the test cannot be set up. A failed check is part of the results.
+pub fn run(specs: [&Path; 2], fault: Option<Fault>) -> io::Result<()> {
+    // The engines and each QEMU end with this process in the same way.
+    set_parent_process_death_signal(Some(Signal::KILL))?;
+    let mut spec = Spec::read(specs[0]).map_err(io::Error::other)?;
+    namespace::enter_private_network().map_err(|error| {
+        io::Error::other(format!(
+            "failed to create a network namespace ({error}): run the test as root, outside a container"
+        ))
+    })?;
+    client::create_network(&spec.machine.interfaces[0])?;
+    install(&spec)?;
+    if fault == Some(Fault::NoPreload) {
+        // The loader skips a file that is not a library.
+        spec.preload.clone_from(&spec.machine.firmware);
+    }
+    let mut results = Results::default();
+    let outcome = select_platform(&spec, &mut results)
+        .and_then(|platform| examine_qemu(&spec, &platform, CHECKPOINTS_MIN, fault, &mut results))
+        .and_then(|()| pair::run(specs, fault, &mut results));
+    results.note(outcome);
+    writeln!(io::stdout(), "{}", serde_json::to_string(&results)?)
+}
+
+/// Creates the firmware and the first disk of `spec`. Never overwrites a file.
+///
+/// # Errors
+/// Fails if a file exists, or if the first interface or the first disk has no PCI address.
+pub fn install(spec: &Spec) -> io::Result<()> {
+    let machine = &spec.machine;
+    let slot = |properties: &Properties| {
+        u8::from_str_radix(properties.get("addr")?.strip_prefix("0x")?, 16).ok()
+    };
+    let nic_slot = slot(&machine.interfaces[0].properties);
+    let disk_slot = (machine.disks.first()).and_then(|disk| slot(&disk.properties));
+    let (Some(nic_slot), Some(disk_slot), Some(disk)) = (nic_slot, disk_slot, disk_of(spec)) else {
+        return Err(io::Error::other(
+            "the specification lacks the test guest's devices: run kemari selftest",
+        ));
+    };
+    for (path, contents) in [
+        (&*machine.firmware, firmware::firmware(nic_slot, disk_slot)),
+        (disk, firmware::disk()),
+    ] {
+        let written = File::create_new(path).and_then(|mut file| file.write_all(&contents));
+        written.map_err(|error| {
+            io::Error::other(format!("failed to create {}: {error}", path.display()))
+        })?;
+    }
+    Ok(())
+}
+
+/// The image that the guest uses.
+fn disk_of(spec: &Spec) -> Option<&Path> {
+    match &spec.machine.disks.first()?.source {
+        DiskSource::Local { path } => Some(path),
+        _ => None,
+    }
+}
+
+fn select_platform(spec: &Spec, results: &mut Results) -> Outcome<Platform> {
+    let platform = Platform {
+        accel: accel::choose(spec.machine.accel).map_err(|why| Check::Start.failure(why))?,
+        tracker: choice::choose(spec.machine.tracker).map_err(|why| Check::Tracker.failure(why))?,
+        marks: Vec::new(),
+        alive: Alive::default(),
+    };
+    let status = first_status(spec, Uuid::nil(), &platform, 0);
+    results.selection = Some(Selection {
+        accel: status.accel,
+        accel_reason: status.accel_reason,
+        tracker: status.tracker,
+        tracker_reason: status.tracker_reason,
+    });
+    Ok(platform)
+}
+
+/// The first stage, which needs no engine process. It loads at least `checkpoints_min` checkpoints.
+///
+/// # Errors
+/// A failure that prevents the remaining checks. `results` has the others.
+pub fn examine_qemu(
+    spec: &Spec,
+    platform: &Platform,
+    checkpoints_min: usize,
+    fault: Option<Fault>,
+    results: &mut Results,
+) -> Outcome {
+    let mut test = TestGuest::boot(spec, platform)?;
+    assumptions::check(&mut test, platform, results)?;
+    results.figures.floor_us = floor::measure(&mut test)?;
+    checkpoints::check(test, spec, platform, checkpoints_min, fault, results)
+}

@@ -1,0 +1,117 @@
+// Turns the engine's results into the report of `kemari selftest`. Pure.
+import * as v from 'valibot';
+import { printable } from '../common/printable.js';
+import { CHECKS, type CheckId, type Fault } from './checks.js';
+
+const IDS = Object.keys(CHECKS) as CheckId[];
+const text = v.nullable(v.string());
+const quantiles = v.nullable(v.object({ p50: v.number(), p99: v.number(), max: v.number() }));
+
+const results = v.object({
+  /** Null if the requested tracker is not available. */
+  selection: v.nullable(
+    v.object({ accel: v.string(), accel_reason: text, tracker: v.string(), tracker_reason: text }),
+  ),
+  checks: v.record(
+    v.picklist(IDS),
+    v.object({ result: v.picklist(['passed', 'failed', 'skipped']), detail: text }),
+  ),
+  figures: v.object({
+    pause_us: quantiles,
+    floor_us: quantiles,
+    reply_us: quantiles,
+    unprotected_reply_us: quantiles,
+  }),
+});
+export type Results = v.InferOutput<typeof results>;
+
+export function parseResults(json: string): Results {
+  return v.parse(results, JSON.parse(json));
+}
+
+/** What was tested. Nothing here identifies the host or a VM. */
+export interface Subject {
+  readonly kemari: string;
+  readonly kernel: string;
+  readonly host_cpu: string;
+  readonly emulator: string;
+  readonly qemu: string;
+  readonly machine: string;
+  readonly cpu: string;
+  readonly injected: Fault | null;
+}
+
+export interface CheckReport {
+  readonly id: CheckId;
+  readonly title: string;
+  readonly result: 'passed' | 'failed' | 'skipped';
+  readonly detail: string | null;
+  readonly remedy?: string;
+}
+
+/** The output of `--json`. */
+export interface Report extends Subject, Partial<NonNullable<Results['selection']>> {
+  readonly result: 'passed' | 'failed';
+  readonly seconds: number;
+  readonly checks: readonly CheckReport[];
+  readonly figures: Results['figures'];
+}
+
+export function reportOf(subject: Subject, { selection, checks, figures }: Results, seconds: number): Report {
+  const isPassed = IDS.every((id) => checks[id] !== undefined && checks[id].result !== 'failed');
+  const listed = IDS.map((id): CheckReport => {
+    const { title, remedy } = CHECKS[id];
+    const { result, detail } = checks[id] ?? { result: 'skipped', detail: 'not reached' };
+    return { id, title, result, detail, ...(result === 'failed' && { remedy }) };
+  });
+  return {
+    result: isPassed ? 'passed' : 'failed',
+    seconds,
+    ...subject,
+    ...selection,
+    checks: listed,
+    figures,
+  };
+}
+
+const MARK = { passed: 'ok  ', failed: 'FAIL', skipped: 'skip' } as const;
+
+type Quantiles = Results['figures']['pause_us'];
+
+function comparison(value: Quantiles, base: Quantiles, name: string): string | undefined {
+  if (!value || !base) return undefined;
+  const ms = (us: number) => `${(us / 1000).toFixed(2)} ms`;
+  return `${ms(value.p50)} (99%: ${ms(value.p99)}); ${name} ${ms(base.p50)} (99%: ${ms(base.p99)})`;
+}
+
+function withReason(name: string | undefined, reason: string | null | undefined): string | undefined {
+  return name && (reason ? `${name} (${reason})` : name);
+}
+
+export function describeReport(report: Report): string {
+  const { checks, figures } = report;
+  const rows = {
+    kernel: report.kernel,
+    QEMU: `${report.emulator} ${report.qemu}`,
+    machine: `${report.machine}, CPU ${report.cpu}`,
+    accelerator: withReason(report.accel, report.accel_reason),
+    tracker: withReason(report.tracker, report.tracker_reason),
+    pause: comparison(figures.pause_us, figures.floor_us, 'floor'),
+    reply: comparison(figures.reply_us, figures.unprotected_reply_us, 'unprotected'),
+    injected: report.injected,
+  };
+  const counts = (['passed', 'failed', 'skipped'] as const).map(
+    (wanted) => `${checks.filter(({ result }) => result === wanted).length} ${wanted}`,
+  );
+  const lines = [
+    ...checks.flatMap(({ id, title, result, detail, remedy }) => [
+      `${MARK[result]}  ${id}: ${title}${detail === null ? '' : ` (${detail})`}`,
+      ...(remedy === undefined ? [] : [`      do: ${remedy}`]),
+    ]),
+    '',
+    ...Object.entries(rows).flatMap(([name, value]) => (value ? [`${name.padEnd(12)} ${value}`] : [])),
+    '',
+    `The selftest ${report.result} in ${report.seconds} s: ${counts.join(', ')}.`,
+  ];
+  return `${lines.map(printable).join('\n')}\n`;
+}

@@ -1,0 +1,130 @@
+// `kemari selftest` on this machine.
+import { readdir, readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { collectSelftestEvidence } from '../../../src/cli/selftest-evidence.js';
+import { examineSelftest } from '../../../src/doctor/examine-selftest.js';
+import { kvmProblem } from '../../../src/host/resources.js';
+import { FAULTS, type CheckId, type Fault } from '../../../src/selftest/checks.js';
+import { waitFor } from '../../lab/wait-for.js';
+import { temporaryFolder } from '../packages/workspace.js';
+import {
+  checksWith,
+  expectNothingLeft,
+  expectPass,
+  processesIn,
+  selftest,
+  startSelftest,
+} from './command.js';
+
+async function doctorFinding(env: Record<string, string>) {
+  const evidence = await collectSelftestEvidence({ vms: [], kvm_problem: await kvmProblem() }, env);
+  return evidence.map((one) => examineSelftest('n1', one));
+}
+
+test('the selftest passes, and doctor accepts the pass until QEMU changes', async () => {
+  const { report, env } = await selftest();
+  expectPass(report);
+  const [passed] = await doctorFinding(env);
+  expect(passed?.says).toContain('and this kernel passed on');
+  expect(passed?.note).toBeUndefined();
+
+  const record = join(env.KEMARI_STATE_DIR, '.selftest.json');
+  await writeFile(record, (await readFile(record, 'utf8')).replace(report.qemu, '7.1.0'));
+  expect(await doctorFinding(env)).toMatchObject([{ note: true, remedy: 'kemari selftest' }]);
+});
+
+test.for(['userfaultfd', 'compare'])('the tracker %s passes, but records no pass', async (tracker) => {
+  const { report, env } = await selftest('--tracker', tracker);
+  expectPass(report, tracker === 'compare' ? ['tracker'] : []);
+  expect(report.tracker).toBe(tracker);
+  expect(await readdir(env.KEMARI_STATE_DIR)).toEqual([]);
+});
+
+const drive = (device: string, target: string) =>
+  `<disk type='file' device='${device}'><driver name='qemu' type='raw'/><source file='/nowhere/${device}-${target.length}'/><target ${target}/></disk>`;
+
+async function domainFile(machine: string, os: string, devices: string): Promise<string> {
+  const file = join(await temporaryFolder(), 'vm1.xml');
+  const xml = `<domain type='kvm'><name>vm1</name><uuid>6f1c1d2e-3a4b-4c5d-8e6f-7a8b9c0d1e2f</uuid>
+    <memory unit='GiB'>512</memory><vcpu>16</vcpu>
+    <os><type arch='x86_64' machine='${machine}'>hvm</type>${os}</os>
+    <features><acpi/></features><cpu mode='custom'><model>Nehalem</model></cpu>
+    <devices>${drive('disk', "dev='vda' bus='virtio'")}${devices}
+      <interface type='bridge'><mac address='52:54:00:6b:00:01'/><source bridge='nowhere'/><model type='e1000'/></interface>
+    </devices></domain>`;
+  await writeFile(file, xml);
+  return file;
+}
+
+test('a large UEFI domain with a TPM passes without its files, and the report omits its secrets', async () => {
+  const file = await domainFile(
+    'pc-q35-7.2',
+    "<loader readonly='yes' type='pflash'>/usr/share/OVMF/OVMF_CODE_4M.fd</loader><nvram template='/usr/share/OVMF/OVMF_VARS_4M.fd'>/nowhere/nvram</nvram>",
+    `${drive('disk', "dev='sda' bus='scsi'")}${drive('cdrom', "dev='sdb' bus='sata'")}
+      <controller type='scsi' model='virtio-scsi'/><input type='tablet' bus='usb'/>
+      <tpm model='tpm-crb'><backend type='emulator' version='2.0'/></tpm>
+      <channel type='unix'><target type='virtio' name='org.qemu.guest_agent.0'/></channel>
+      <rng model='virtio'><backend model='random'>/dev/urandom</backend></rng>
+      <video><model type='vga'/></video><graphics type='vnc' passwd='s3cret'/>`,
+  );
+  const { report, stdout } = await selftest(file);
+  expectPass(report);
+  expect(report).toMatchObject({ machine: 'pc-q35-7.2', cpu: expect.stringMatching(/^Nehalem/) as string });
+  expect(stdout).not.toMatch(/s3cret|nowhere|vm1|52:54/);
+});
+
+test('an i440fx domain without a video adapter skips that check', async () => {
+  const { report } = await selftest(await domainFile('pc-i440fx-7.2', '', ''));
+  expectPass(report, ['video-memory']);
+});
+
+test("a machine type that QEMU lacks fails the start, with QEMU's message", async () => {
+  const { child } = await startSelftest(await domainFile('pc-q35-99.0', '', ''));
+  const { stdout, exitCode } = await child;
+  expect(stdout).toMatch(/^FAIL {2}start: .+\n {6}do: /m);
+  expect(stdout).toMatch(/^The selftest failed in \d+ s: 0 passed, 1 failed, 21 skipped\.$/m);
+  expect(exitCode).toBe(1);
+});
+
+const DETECTED_BY: Record<Fault, CheckId[]> = {
+  'no-preload': ['preload'],
+  'missed-page': ['ram', 'switchover'],
+  'lost-interrupt': ['interrupts'],
+  'early-output': ['output-commit'],
+  'lost-write': ['disk'],
+};
+
+test.for(FAULTS)('the injected fault %s fails its checks and no others', async (fault) => {
+  const { report, env } = await selftest('--inject', fault);
+  expect(checksWith(report, 'failed')).toEqual(DETECTED_BY[fault]);
+  expect(report).toMatchObject({ result: 'failed', injected: fault });
+  expect(await readdir(env.KEMARI_STATE_DIR)).toEqual([]);
+});
+
+test.for([
+  { name: 'Ctrl-C', signal: 'SIGINT', sign: -1 },
+  { name: 'SIGTERM', signal: 'SIGTERM', sign: 1 },
+])('$name leaves nothing behind while both engines run', async ({ signal, sign }) => {
+  const { env, child } = await startSelftest();
+  const engines = async () => (await processesIn(env.TMPDIR)).filter((line) => line.includes('--spec'));
+  await waitFor('both engines', async () => (await engines()).length === 2, { timeout_ms: 120_000 });
+  if (child.pid === undefined) throw new Error('kemari did not start');
+  // A terminal signals the whole process group.
+  process.kill(sign * child.pid, signal);
+  expect(await child).toMatchObject({ exitCode: 1, stderr: 'kemari: cancelled' });
+  await expectNothingLeft(env.TMPDIR);
+});
+
+test.for([
+  [['--tracker', 'fast'], 'invalid --tracker "fast": use auto, '],
+  [['--inject', 'fire'], 'invalid --inject "fire": use no-preload, '],
+  [['/nowhere/vm1.xml'], '/nowhere/vm1.xml does not exist'],
+] as const)('%j is refused', async ([words, message]) => {
+  const { child } = await startSelftest(...words);
+  expect(await child).toMatchObject({
+    exitCode: 1,
+    stdout: '',
+    stderr: expect.stringContaining(message) as string,
+  });
+});

@@ -1,0 +1,43 @@
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { CHECKS, FAULTS } from '../../src/selftest/checks.js';
+import { describeReport, reportOf, type Results, type Subject } from '../../src/selftest/report.js';
+
+const SUBJECT: Subject = {
+  ...{ kemari: '0.3.0', kernel: '6.12', host_cpu: 'EPYC', emulator: '/usr/bin/qemu', qemu: '10.0.0' },
+  ...{ machine: 'pc-q35-10.0', cpu: 'max', injected: null },
+};
+const PASSED = Object.fromEntries(Object.keys(CHECKS).map((id) => [id, { result: 'passed', detail: null }]));
+
+function report(checks: Results['checks']) {
+  const figures = { pause_us: null, floor_us: null, reply_us: null, unprotected_reply_us: null };
+  return reportOf(SUBJECT, { selection: null, checks, figures }, 9);
+}
+
+test('a skipped check neither passes nor fails the test', () => {
+  const text = describeReport(report({ ...PASSED, tsc: { result: 'skipped', detail: 'no KVM' } }));
+  expect(text).toContain('skip  tsc: a load advances the TSC (no KVM)\n');
+  expect(text).toContain('The selftest passed in 9 s: 21 passed, 0 failed, 1 skipped.');
+});
+
+test('a failed check fails the test and has a remedy', () => {
+  const failed = report({ ...PASSED, ram: { result: 'failed', detail: 'one\npage' } });
+  expect(failed.result).toBe('failed');
+  expect(describeReport(failed)).toMatch(/^FAIL {2}ram: .+ \(one\\u\{a\}page\)\n {6}do: run kemari/m);
+});
+
+test('the test does not pass if a check was not reached', () => {
+  const { result, checks } = report({ start: { result: 'passed', detail: null } });
+  expect(result).toBe('failed');
+  expect(checks.at(-1)).toMatchObject({ result: 'skipped', detail: 'not reached' });
+});
+
+test.for([
+  { file: 'results.rs', name: 'Check', ours: Object.keys(CHECKS) },
+  { file: 'fault.rs', name: 'Fault', ours: FAULTS },
+])("the engine's enum $name has the same values", ({ file, name, ours }) => {
+  const source = readFileSync(new URL(`../../native/src/selftest/${file}`, import.meta.url), 'utf8');
+  const body = new RegExp(`pub enum ${name} \\{(.*?)\\n\\}`, 's').exec(source)?.[1] ?? '';
+  const variants = [...body.matchAll(/^ +(\w+),$/gm)].map(([, variant = '']) => variant);
+  expect(variants.map((variant) => variant.replace(/(?<=.)[A-Z]/g, '-$&').toLowerCase())).toEqual(ours);
+});
