@@ -113,6 +113,8 @@ test('only the listed modules spawn processes', async () => {
     'actions/background-process.ts',
     'actions/monitor/scripts.ts',
     'actions/offline/state-process.ts',
+    'cli/drill/ping.ts',
+    'cli/drill/relay-client.ts',
     'cli/guest/console.ts',
     'disks/copy-process.ts',
     'disks/digest-source.ts',

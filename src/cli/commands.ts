@@ -1,6 +1,7 @@
 import { actionCommands } from './commands/actions.js';
 import type { Command, CommandGroup } from './commands/command.js';
 import { diskCommands } from './commands/disks.js';
+import { drillCommand } from './commands/drill.js';
 import { driveCommands } from './commands/drives.js';
 import { guestCommands } from './commands/guest.js';
 import { internalCommands } from './commands/internal.js';
@@ -12,7 +13,7 @@ import { setupCommands } from './commands/setup.js';
 export const groups: readonly CommandGroup[] = [
   { title: 'Set up a host or a VM', commands: setupCommands },
   { title: 'Monitor the cluster', commands: monitoringCommands },
-  { title: 'Control a guest', commands: guestCommands },
+  { title: 'Control a guest', commands: [...guestCommands, drillCommand] },
   { title: 'Manage the disks', commands: [...driveCommands, ...diskCommands] },
   { title: 'Recover from a failure', commands: recoveryCommands },
 ];

@@ -15,8 +15,8 @@ export function formatBytes(bytes: number): string {
   return `${Number((bytes / 1024 ** power).toFixed(1))} ${units[power] ?? ''}`;
 }
 
-/** A terminal may have hung up. */
-function show(text: string): void {
+/** Writes to stderr. A terminal may have hung up. */
+export function show(text: string): void {
   try {
     writeAll(2, text);
   } catch {
@@ -47,10 +47,12 @@ export async function withProgress<T>(
     },
   };
   const controller = new AbortController();
-  const abort = () => {
+  const abort = (name: NodeJS.Signals) => {
     controller.abort();
+    // While a child runs, execa ends this process unless it finds another listener for the signal.
+    setImmediate(() => process.off(name, abort));
   };
-  for (const name of SIGNALS) process.once(name, abort);
+  for (const name of SIGNALS) process.on(name, abort);
   try {
     return await work(report, controller.signal);
   } finally {

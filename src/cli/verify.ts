@@ -9,6 +9,7 @@ import { diskSocketOf } from '../disks/running-vm.js';
 import { verify, type Verified } from '../disks/verify.js';
 import { formatBytes, withProgress } from './progress.js';
 import { parseRate } from './rate-option.js';
+import { parseRemoteShell } from './rsh-option.js';
 
 export interface VerifyArguments {
   readonly resource: string;
@@ -22,13 +23,10 @@ const LISTED_MAX = 5;
 
 export async function verifyCommand(given: VerifyArguments, env: Environment): Promise<number> {
   const bytes_per_s = parseRate(given.rate);
-  const [program, ...options] = (given.rsh.at(-1) ?? 'ssh').split(/\s+/).filter((word) => word !== '');
-  if (program === undefined) throw new AgentError('refused', '--rsh is empty: give a command such as ssh');
+  const rsh = parseRemoteShell(given.rsh);
   requireRoot('verify');
   const vm = await readConfiguredVm(given.resource, env);
-  const verified = await withProgress((report, signal) =>
-    verify(vm, { bytes_per_s, rsh: [program, ...options], signal }, report),
-  );
+  const verified = await withProgress((report, signal) => verify(vm, { bytes_per_s, rsh, signal }, report));
   const [{ resource }, { node }, { peer, disks }] = [vm.paths, vm, verified];
   const equal = disks.every(({ differing_bytes }) => differing_bytes === 0);
   const verdict = equal

@@ -15,6 +15,12 @@ export const limits = {
   /** One command of `kemari tune --apply`, or its wait for the quorum device's vote. pcs waits 60 s for a node. */
   tune_step_ms: 120_000,
   tune_poll_ms: 250,
+  /** The default of `kemari drill --timeout`. It includes the reboot of a fenced server. */
+  drill_ms: 900_000,
+  /** The interval of a drill's echo requests, and its wait for a reply before and after the failover. */
+  drill_ping_interval_ms: 20,
+  drill_ping_check_ms: 5_000,
+  drill_ping_reply_ms: 35_000,
   /** Log data buffered while the disk is full. Further lines are dropped. */
   log_backlog_bytes: 1024 * 1024,
   /** The tail of the engine log that is searched for the exit reason. */

@@ -42,6 +42,12 @@ export const internalCommands: readonly Command[] = [
     run: async (env, given) => (await import('../verify.js')).relayDigests(given.arguments[0] ?? '', env),
   },
   {
+    name: 'relay-drill',
+    summary: 'Answer the requests of kemari drill',
+    kind: 'internal',
+    run: async (env) => (await import('../drill/relay.js')).relayDrill(env),
+  },
+  {
     name: 'tell-disk',
     summary: 'Publish the persistent state of a stopped resource',
     kind: 'internal',

@@ -1,4 +1,4 @@
-// Runs `kemari verify`, which needs a shell on the peer.
+// Runs the commands that need a shell on the peer.
 import type { ExecResult } from '../../lab/place.js';
 import type { ProtectedGuest } from '../protected-guest.js';
 import { SLOW, kemari } from './disk-commands.js';
@@ -12,16 +12,21 @@ export async function installRemoteShell({ lab }: ProtectedGuest): Promise<void>
   await lab.node('n1').run(['tee', '/srv/rsh'], { input: RSH });
 }
 
-export async function verifyFrom(
-  guest: ProtectedGuest,
-  primary: string,
-  ...more: string[]
-): Promise<ExecResult> {
-  const peer = guest.other(primary);
+export const RSH_OPTION = ['--rsh', 'sh /srv/rsh'];
+
+/** Serves one remote command on `peer` during `work`. */
+export async function withRemoteShell<T>(
+  { lab }: ProtectedGuest,
+  peer: string,
+  work: () => Promise<T>,
+): Promise<T> {
   const serve = `read -r line </srv/${peer}.command; sh -c "$line" >/srv/${peer}.out </srv/${peer}.in`;
-  const [result] = await Promise.all([
-    kemari(guest, primary, 'verify', '--rsh', 'sh /srv/rsh', ...more),
-    guest.lab.node(peer).run(['bash', '-c', serve], SLOW),
-  ]);
+  const [result] = await Promise.all([work(), lab.node(peer).run(['bash', '-c', serve], SLOW)]);
   return result;
+}
+
+export function verifyFrom(guest: ProtectedGuest, primary: string, ...more: string[]): Promise<ExecResult> {
+  return withRemoteShell(guest, guest.other(primary), () =>
+    kemari(guest, primary, 'verify', ...RSH_OPTION, ...more),
+  );
 }

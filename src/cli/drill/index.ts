@@ -1,0 +1,109 @@
+// `kemari drill`
+import { isIP } from 'node:net';
+import { createInterface } from 'node:readline';
+import { isatty } from 'node:tty';
+import { isDeepStrictEqual } from 'node:util';
+import { resourceOfArgument } from '../../actions/context.js';
+import { AgentError, quote } from '../../common/error.js';
+import { limits } from '../../common/limits.js';
+import type { Environment } from '../../common/paths.js';
+import { printable } from '../../common/printable.js';
+import { writeAll } from '../../common/write-all.js';
+import { requireRoot } from '../../disks/configured-vm.js';
+import { readOverview } from '../../monitoring/overview.js';
+import { readHazards } from '../../monitoring/read-hazards.js';
+import { lastFencings } from '../../pacemaker/fencing-history.js';
+import { cibConfiguration, fencingHistory, nodeName } from '../../pacemaker/tools.js';
+import { awaitArming } from '../check-protection.js';
+import { withProgress } from '../progress.js';
+import { parseRemoteShell } from '../rsh-option.js';
+import { planDrill, type DrillEvidence, type Plan } from './plan.js';
+import { describePlan, describeReport, reportOf, RESULT_CODES, type Report } from './report.js';
+import { DrillRun } from './run.js';
+
+export interface DrillOptions {
+  readonly resource: string;
+  readonly fence: boolean;
+  readonly yes: boolean;
+  readonly json: boolean;
+  readonly ping: string | undefined;
+  /** In seconds. */
+  readonly timeout: string | undefined;
+  readonly rsh: readonly string[];
+}
+
+function print(descriptor: number, lines: readonly string[]): void {
+  writeAll(descriptor, lines.map((line) => `${printable(line)}\n`).join(''));
+}
+
+/** @throws AgentError only if nothing was changed */
+export async function drill(options: DrillOptions, env: Environment): Promise<number> {
+  const report = await perform(options, env).catch((error: unknown) => {
+    if (!(error instanceof AgentError)) throw error;
+    throw new AgentError(error.code, `the drill did not start: ${error.message}`, { cause: error });
+  });
+  try {
+    if (options.json) writeAll(1, `${JSON.stringify(report)}\n`);
+    else print(1, describeReport(report));
+  } catch {
+    // The terminal has hung up. The exit code must still say that the fault was injected.
+  }
+  return RESULT_CODES[report.result];
+}
+
+async function perform(options: DrillOptions, env: Environment): Promise<Report> {
+  const { fence, yes, ping } = options;
+  const [rsh, timeout_ms] = [parseRemoteShell(options.rsh), timeoutOf(options.timeout)];
+  if (ping !== undefined && isIP(ping) === 0)
+    throw new AgentError('refused', `invalid --ping "${quote(ping)}": give the guest's IP address`);
+  if (!yes && !isatty(0))
+    throw new AgentError('refused', 'standard input is not a terminal: confirm with --yes');
+  requireRoot('drill');
+  const request = {
+    resource: resourceOfArgument(options.resource, env),
+    fence,
+    local_node: await nodeName(),
+  };
+  const plan = await requirePlan(request, env);
+  print(2, describePlan(plan));
+  if (!yes && !(await isConfirmed())) throw new AgentError('refused', 'it was not confirmed');
+  const verify = async () => {
+    if (!isDeepStrictEqual(await requirePlan(request, env), plan))
+      throw new AgentError('refused', 'a resource has moved meanwhile: run the command again');
+  };
+  const findings = await withProgress((_, signal) =>
+    new DrillRun(plan, { env, local_node: request.local_node, rsh, ping, timeout_ms, signal }).run(verify),
+  );
+  return reportOf(plan, findings);
+}
+
+function timeoutOf(seconds: string | undefined): number {
+  if (seconds === undefined) return limits.drill_ms;
+  if (/^[1-9]\d{0,5}s?$/.test(seconds)) return Number.parseInt(seconds, 10) * 1000;
+  throw new AgentError('refused', `invalid --timeout "${quote(seconds)}": give seconds from 1 to 999999`);
+}
+
+async function requirePlan(
+  request: Pick<DrillEvidence, 'resource' | 'fence' | 'local_node'>,
+  env: Environment,
+): Promise<Plan> {
+  const read = () => readOverview(env);
+  const overview = await awaitArming(await read(), read);
+  const [hazards, history, cib] = await Promise.all([
+    readHazards(overview),
+    fencingHistory(limits.whole_cib_ms),
+    cibConfiguration(),
+  ]);
+  const plan = planDrill({ ...request, overview, hazards, fencings: lastFencings(history), cib });
+  if (!('reasons' in plan)) return plan;
+  const [first = '', ...more] = plan.reasons;
+  print(2, more);
+  throw new AgentError('refused', first);
+}
+
+async function isConfirmed(): Promise<boolean> {
+  writeAll(2, 'Start the drill? [y/N] ');
+  for await (const answer of createInterface({ input: process.stdin }))
+    return /^y(?:es)?$/i.test(answer.trim());
+  return false;
+}
