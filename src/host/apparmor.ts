@@ -7,7 +7,7 @@ const LOCAL_RULES = '/etc/apparmor.d/local/usr.bin.swtpm';
 /** The installed packaging/apparmor/swtpm. */
 const KEMARI_RULES = '/usr/share/kemari/apparmor/swtpm';
 
-const SWTPM_PROFILE_REMEDY = `echo 'include if exists "${KEMARI_RULES}"' >>${LOCAL_RULES} && apparmor_parser -r ${PROFILE}`;
+export const SWTPM_PROFILE_REMEDY = `echo 'include if exists "${KEMARI_RULES}"' >>${LOCAL_RULES} && apparmor_parser -r ${PROFILE}`;
 
 /**
  * The command that lets Kemari use swtpm, if AppArmor enforces swtpm's own profile, as on Ubuntu. Local rules that allow

@@ -18,6 +18,7 @@ usage() {
 		  --cpus N         default 1; all of them share one core of this machine
 		  --cpu MODEL      QEMU's -cpu option; it must include SVM
 		  --append WORDS   additional kernel parameters
+		  --prepare LINE   runs this shell command first, at the top of the checkout
 		  --share FOLDER   mounts another folder at the same path; repeatable
 		  --slowdown N     makes the VM's clocks run N times more slowly; only with Xen
 		  --timeout S      default 3600
@@ -32,12 +33,12 @@ fail() {
 }
 
 image=${KEMARI_HOST_VM:-$project/cache/host-vm} builder=test/host-vm/build.sh
-kernel=debian-13 memory=3072 cpus=1 cpu=EPYC,+svm,+npt,+vgif,check=off append='' slowdown=1 timeout=3600
+kernel=debian-13 memory=3072 cpus=1 cpu=EPYC,+svm,+npt,+vgif,check=off append='' prepare='' slowdown=1 timeout=3600
 shares=("$project")
 while [[ ${1:-} == --?* ]]; do
 	(($# >= 2)) || usage
 	case $1 in
-	--kernel | --cpu | --append) printf -v "${1#--}" %s "$2" ;;
+	--kernel | --cpu | --append | --prepare) printf -v "${1#--}" %s "$2" ;;
 	--memory | --cpus | --slowdown | --timeout)
 		[[ $2 =~ ^[1-9][0-9]*$ ]] || usage
 		printf -v "${1#--}" %s "$2"
@@ -66,6 +67,7 @@ printf '%s\0' "${shares[@]}" >"$job/shares"
 	# The engine opens disks with O_DIRECT, which tmpfs supports only since Linux 6.6.
 	[ "$kernel" != debian-12 ] || echo 'export TMPDIR=/var/tmp'
 	[ "$kernel" != xen ] || printf 'bash %q || exit 125\n' "$project/test/host-vm/xen/start.sh"
+	[ -z "$prepare" ] || printf '(cd %q && bash -ec %q) || exit 125\n' "$project" "$prepare"
 	printf 'cd %q 2>/dev/null || cd %q\n' "$(pwd -P)" "$project"
 	printf '%q ' exec "$@"
 } >"$job/command"

@@ -335,6 +335,22 @@ export const LONG_SUITES: readonly Suite[] = [
     vitest: [scenarios('debian-13')],
   },
   {
+    name: 'backports',
+    description: "The QEMU of Debian 13's backports: upgrade from 10.0, failover, UEFI with a TPM, and KVM",
+    packages: [...CLUSTER, 'debootstrap', 'e2fsprogs', 'xz-utils', 'ovmf', ...TPM],
+    images: ['debian-13', 'guest-tpm', 'host-vm'],
+    memory_mib: 3600,
+    vitest: [scenarios('backports')],
+  },
+  {
+    name: 'apparmor',
+    description: "Kemari's rules for the AppArmor profile of swtpm, in the host VM",
+    packages: ['debootstrap', 'e2fsprogs', 'xz-utils'],
+    images: ['host-vm'],
+    memory_mib: 3600,
+    vitest: [scenarios('apparmor')],
+  },
+  {
     name: 'packages',
     description: 'The .deb, the .rpm, npm install -g, and builds on Node.js 22 and 24',
     packages: [...CLUSTER, 'dpkg-dev', 'rpm', 'lintian', 'rpmlint', 'git', 'libxen-dev'],
