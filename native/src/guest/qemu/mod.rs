@@ -11,10 +11,10 @@ pub(super) mod net_sockets;
 pub(super) mod output;
 mod process;
 pub mod qmp;
+mod repair;
 pub(super) mod spawn;
 mod test_restore;
 mod tpm;
-mod vlan_filter;
 
 pub use process::{Guest, StandbyQemu};
 pub use test_restore::QemuTestRestore;

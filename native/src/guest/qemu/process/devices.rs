@@ -7,8 +7,8 @@ use super::Guest;
 use crate::disk::Disks;
 use crate::guest::error::{GuestError, call};
 use crate::guest::qemu::monitor::vnc;
+use crate::guest::qemu::repair;
 use crate::guest::qemu::tpm::Tpm;
-use crate::guest::qemu::vlan_filter;
 use crate::guest::{AfterSave, CapturedAt, Devices, RunControl};
 use crate::limits::QMP_TIMEOUT;
 
@@ -117,7 +117,7 @@ impl Devices for Guest {
         if let Some(nvram) = &self.nvram {
             nvram.restore()?;
         }
-        let device_state = vlan_filter::bypass(&self.identity.version, device_state);
+        let device_state = repair::apply(&self.identity.version, self.accel, device_state);
         incoming.load(&mut self.monitor, &device_state, &self.output)?;
         Ok(self.vcpus.refresh(&mut self.monitor)?)
     }

@@ -16,7 +16,7 @@ use crate::disk::{Load, Overlay};
 use crate::guest::allocation::{self, Use};
 use crate::guest::error::{GuestError, call};
 use crate::guest::qemu::monitor::rollback::Rollback;
-use crate::guest::qemu::vlan_filter;
+use crate::guest::qemu::repair;
 use crate::guest::{CapturedAt, Follower, Memory, Network, RunControl, StartingFollower, Vm};
 use crate::limits::PAGE_BYTES;
 use crate::page_set::PageSet;
@@ -195,7 +195,7 @@ impl Follower<Guest> for QemuFollower {
             tracker.begin_pause();
             tracker.end_pause();
         }
-        let device_state = vlan_filter::bypass(&guest.identity.version, device_state);
+        let device_state = repair::apply(&guest.identity.version, guest.accel, device_state);
         Ok((self.parts.rollback).request_load(&mut guest.monitor, &device_state)?)
     }
 

@@ -14,6 +14,8 @@
 
 use std::borrow::Cow;
 
+use super::{end_of, word};
+
 /// This release empties the filter only when the feature changes, which a load does not do.
 const UNAFFECTED_MAJOR_VERSION: u32 = 10;
 /// The end of the section's name, instance 0 and version 11.
@@ -54,17 +56,6 @@ pub(super) fn bypass<'a>(qemu_version: &str, state: &'a [u8]) -> Cow<'a, [u8]> {
         }
     }
     result
-}
-
-fn end_of(marker: &[u8], state: &[u8], from: usize) -> Option<usize> {
-    let mut windows = state[from..].windows(marker.len());
-    let at = windows.position(|window| window[0] == marker[0] && window == marker)?;
-    Some(from + at + marker.len())
-}
-
-fn word(state: &[u8], at: usize) -> Option<usize> {
-    let bytes = state.get(at..)?.first_chunk()?;
-    usize::try_from(u32::from_be_bytes(*bytes)).ok()
 }
 
 /// The position of the low feature word, if the fields after it confirm this size of the PCI configuration.
