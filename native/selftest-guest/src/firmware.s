@@ -23,7 +23,9 @@ KEMARI_SELFTEST_FIRMWARE:
 
 .set .LLOAD, 0x600
 .set .LHAS_X2APIC, 0x601
-.set .LDISK_AVAILABLE, 0x602        # address of the available ring
+.set .LDISK_AVAILABLE, 0x604        # for each queue, the address of its available index
+.set .LRX_AVAILABLE, 0x608
+.set .LTX_AVAILABLE, 0x60c
 .set .LDISK_HEADER, 0x700
 .set .LDISK_STATUS, 0x710
 .set .LWRITE_BUFFER, 0x800
@@ -34,11 +36,10 @@ KEMARI_SELFTEST_FIRMWARE:
 .set .LIP, .LETHERNET+14
 .set .LUDP, .LIP+20
 .set .LMESSAGE, .LUDP+8
-.set .LDISK_RING, 0x5000
-.set .LRX_RING, 0x8000
-.set .LTX_RING, 0xb000
-.set .LAVAILABLE, 0x1002            # offsets of the indexes in a ring of 256 entries
-.set .LUSED, 0x2002
+.set .LDISK_RING, 0x8000
+.set .LRX_RING, 0x10000
+.set .LTX_RING, 0x18000
+.set .LUSED, 0x1000                 # from the available index to the used index, with 256 to 1,024 descriptors
 .set .LHOT_PAGES, 0x100000
 .set .LREAD_BUFFERS, 0x800000       # only QEMU writes to these 8 MiB
 .set .LVIDEO, 0xd0000000
@@ -75,16 +76,24 @@ KEMARI_SELFTEST_FIRMWARE:
 .endm
 
 # Every slot of a queue's available ring is 0, so each request starts at descriptor 0.
-.macro prepare_queue ports, number, ring
+# The number of descriptors depends on QEMU's version and on the machine type.
+.macro prepare_queue ports, number, ring, available
     out_to (\ports+14), \number, %ax
     out_to (\ports+8), (\ring>>12), %eax
     out_to (\ports+22), 0, %ax
+    mov $(\ports+12), %dx
+    xor %eax, %eax
+    in %dx, %ax
+    shl $4, %eax
+    add $(\ring+2), %eax
+    mov %eax, \available
 .endm
 
 .macro descriptor at, address, bytes, flags
-    movl $\address, \at
-    movl $\bytes, \at+8
-    movl $\flags, \at+12            # the upper half is the next descriptor
+    mov $\at, %ebx
+    movl $\address, %fs:(%ebx)
+    movl $\bytes, %fs:8(%ebx)
+    movl $\flags, %fs:12(%ebx)      # the upper half is the next descriptor
 .endm
 
 .macro apic register, value, target=0
@@ -173,24 +182,20 @@ KEMARI_SELFTEST_FIRMWARE:
     jnz 1b
 
     prepare_virtio ({SLOTS}+1), .LDISK_PORTS, 0xe0000000, .LDISK
-    prepare_queue .LDISK_PORTS, 0, .LDISK_RING
-    mov $(.LDISK_PORTS+12), %dx     # the number of descriptors depends on the machine type
-    in %dx, %ax
-    shl $4, %ax
-    add $.LDISK_RING, %ax
-    mov %ax, .LDISK_AVAILABLE
+    prepare_queue .LDISK_PORTS, 0, .LDISK_RING, .LDISK_AVAILABLE
     descriptor .LDISK_RING, .LDISK_HEADER, 16, 0x10001
     descriptor (.LDISK_RING+16), 0, 512, 0x20000
     descriptor (.LDISK_RING+32), .LDISK_STATUS, 1, 2
     out_to (.LDISK_PORTS+18), 7, %al    # DRIVER_OK
 
     prepare_virtio {SLOTS}, .LNIC_PORTS, 0xe0001000, .LNIC
-    prepare_queue .LNIC_PORTS, 0, .LRX_RING
-    prepare_queue .LNIC_PORTS, 1, .LTX_RING
+    prepare_queue .LNIC_PORTS, 0, .LRX_RING, .LRX_AVAILABLE
+    prepare_queue .LNIC_PORTS, 1, .LTX_RING, .LTX_AVAILABLE
     descriptor .LRX_RING, .LPACKET, 2048, 2
     descriptor .LTX_RING, .LPACKET, (.LMESSAGE-.LPACKET+{MESSAGE_BYTES}), 0
     out_to (.LNIC_PORTS+18), 7, %al
-    movw $1, .LRX_RING+.LAVAILABLE
+    mov .LRX_AVAILABLE, %eax
+    incw %fs:(%eax)
     out_to (.LNIC_PORTS+16), 0, %ax
 
 # The first tick shows that the NIC is ready. QEMU drops earlier packets.
@@ -279,8 +284,8 @@ KEMARI_SELFTEST_FIRMWARE:
     mov %esi, .LDISK_RING+16
     movb $0xff, .LDISK_STATUS
     begin_step .LDISK
-    movzwl .LDISK_AVAILABLE, %eax
-    incw 2(%eax)
+    mov .LDISK_AVAILABLE, %eax
+    incw %fs:(%eax)
     out_to (.LDISK_PORTS+16), 0, %ax
 2:  await_step .LDISK
     cmpb $0xff, .LDISK_STATUS       # an emulated host can deliver an interrupt twice
@@ -324,17 +329,21 @@ KEMARI_SELFTEST_FIRMWARE:
 # One buffer alternates between the two queues, so the receive ring is full until the reply has left.
 .Lnic:
     pushal
-    mov .LRX_RING+.LUSED, %bx
-    cmp .LTX_RING+.LAVAILABLE, %bx
+    mov .LRX_AVAILABLE, %esi
+    mov .LTX_AVAILABLE, %edi
+    mov %fs:.LUSED(%esi), %bx
+    cmp %fs:(%edi), %bx
     je 1f
+    pushal
     call .Lanswer
-    mov %bx, .LTX_RING+.LAVAILABLE
+    popal
+    mov %bx, %fs:(%edi)
     out_to (.LNIC_PORTS+16), 1, %ax
-1:  mov .LTX_RING+.LUSED, %bx
+1:  mov %fs:.LUSED(%edi), %bx
     inc %bx
-    cmp .LRX_RING+.LAVAILABLE, %bx
+    cmp %fs:(%esi), %bx
     je 1f
-    mov %bx, .LRX_RING+.LAVAILABLE
+    mov %bx, %fs:(%esi)
     out_to (.LNIC_PORTS+16), 0, %ax
 1:  popal
     call .Lend_interrupt
