@@ -31,7 +31,7 @@ export const CHECKS = {
   'kvm-timers': { title: 'kvmclock and the PIT keep running', remedy: OTHER_HOST },
   'coalesced-io': { title: 'KVM queues no device write', remedy: OTHER_HOST },
   'vcpu-state': { title: 'each save reads every vCPU', remedy: OTHER_HOST },
-  'init-signal': { title: 'a pause keeps an INIT', remedy: OTHER_HOST },
+  'init-signal': { title: 'a checkpoint keeps an INIT and its SIPI', remedy: OTHER_HOST },
   tsc: { title: 'a load advances the TSC', remedy: OTHER_HOST },
   ram: { title: "every checkpoint equals the guest's RAM", remedy: OTHER_TRACKER },
   load: { title: 'every checkpoint loads', remedy: OTHER_HOST },

@@ -13,11 +13,10 @@ use super::{device_state, wait};
 use crate::guest::accel::Accel;
 use crate::guest::{AfterSave, Platform, Vm};
 
-const KVM_ONLY: [Check; 5] = [
+const KVM_ONLY: [Check; 4] = [
     Check::KvmTimers,
     Check::CoalescedIo,
     Check::VcpuState,
-    Check::InitSignal,
     Check::Tsc,
 ];
 const PIT_PERIOD: Duration = Duration::from_micros(54_925);

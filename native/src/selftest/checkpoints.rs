@@ -13,6 +13,7 @@ use serde_json::Value;
 use super::fault::Fault;
 use super::results::{Blame, Check, Outcome, Results};
 use super::test_guest::TestGuest;
+use super::wait::GUEST_TIMEOUT;
 use super::{ram, wait};
 use crate::disk::OtherHolders;
 use crate::guest::accel::Accel;
@@ -26,7 +27,7 @@ use crate::sys::starved::Starved;
 
 /// The number of checkpoints is limited by the time that their QEMUs take to start.
 const CHECKPOINTS_MAX: usize = 48;
-const START_TIME_MAX: Duration = Duration::from_secs(8);
+const START_TIME_MAX: Duration = Duration::from_secs(5);
 /// The age that each load claims for its checkpoint. It is below the default limit of a clock step.
 const AGE: Duration = Duration::from_secs(10);
 
@@ -139,7 +140,7 @@ impl Replica {
     }
 }
 
-/// Takes checkpoints at short intervals. Under KVM, vCPU 2 or 1 does not run after half of them, until the next one has begun.
+/// Takes checkpoints at short intervals. vCPU 2 or 1 does not run after half of them, until the next one has begun.
 fn take_series(
     test: &mut TestGuest,
     replica: &mut Replica,
@@ -147,7 +148,7 @@ fn take_series(
     is_kvm: bool,
     results: &mut Results,
 ) -> Outcome<Vec<Checkpoint>> {
-    let blame = |lost| blame_interrupt(lost, is_kvm, false);
+    let blame = |lost| blame_interrupt(lost, false);
     test.exchange(Load::Reading)?;
     wait::rounds("the booted guest", || Ok(test.status()), blame)?;
     let vcpus = (test.guest.monitor.execute("query-cpus-fast", &Value::Null)).blame(Check::Qmp)?;
@@ -159,7 +160,7 @@ fn take_series(
             starved.end_after(Duration::from_millis(20));
         }
         let is_second_save = number % 5 == 2;
-        let may_repeat_vcpu = is_second_save || starved.is_some();
+        let may_repeat_vcpu = is_kvm && (is_second_save || starved.is_some());
         if is_second_save {
             test.save(AfterSave::StayPaused, |_| Ok(()))?;
             // The RTC follows the host's clock, so it ticks during the pause.
@@ -175,7 +176,7 @@ fn take_series(
                 let detail = format!("checkpoint {} differs {place}", number + 1);
                 results.fail(Check::Ram, detail);
             }
-            if is_kvm && number % 4 < 2 {
+            if number % 4 < 2 {
                 match starve(&vcpus[2 - number % 4]) {
                     Ok(thread) => starved = Some(thread),
                     Err(error) => results.skip(Check::InitSignal, format!("ptrace: {error}")),
@@ -214,10 +215,10 @@ fn starve(vcpu: &Value) -> io::Result<Starved> {
 }
 
 /// The check that explains the `lost` interrupt best.
-fn blame_interrupt(lost: usize, is_kvm: bool, may_repeat_vcpu: bool) -> Check {
-    match (is_kvm, lost, may_repeat_vcpu) {
-        (true, _, true) => Check::VcpuState,
-        (true, INIT, false) => Check::InitSignal,
+fn blame_interrupt(lost: usize, may_repeat_vcpu: bool) -> Check {
+    match lost {
+        _ if may_repeat_vcpu => Check::VcpuState,
+        INIT => Check::InitSignal,
         _ => Check::Interrupts,
     }
 }
@@ -243,14 +244,15 @@ fn load_and_run(
     let status = wait::rounds(
         &format!("the guest of checkpoint {number}"),
         || Ok(test.status()),
-        |lost| blame_interrupt(lost, is_kvm, checkpoint.may_repeat_vcpu),
+        |lost| blame_interrupt(lost, checkpoint.may_repeat_vcpu),
     )?;
     if is_kvm {
         let khz = test.guest.cpu().map_or(0, |cpu| cpu.properties().tsc_khz);
         let ticks = u64::from(status.tsc.wrapping_sub(saved.tsc)) << TSC_SHIFT;
         match ticks.checked_div(khz).map(Duration::from_millis) {
             None => results.skip(Check::Tsc, "QEMU does not know the TSC frequency"),
-            Some(advance) if advance >= age * 9 / 10 => {}
+            // A TSC that has gone back shows as a large advance.
+            Some(advance) if (age * 9 / 10..at.elapsed() + GUEST_TIMEOUT).contains(&advance) => {}
             Some(advance) => {
                 let detail = format!("the TSC advanced by {advance:.1?} in a gap of {age:.1?}");
                 results.fail(Check::Tsc, detail);

@@ -21,7 +21,7 @@ use crate::spec::UserLimits;
 /// A slow host stops after the time limit, once it has done the minimum.
 const FAILOVERS_MIN: u32 = 2;
 const FAILOVERS_MAX: u32 = 8;
-const FAILOVER_TIME: Duration = Duration::from_secs(12);
+const FAILOVER_TIME: Duration = Duration::from_secs(8);
 /// Requests to the busy guest before each change of roles.
 const REQUESTS_MAX: usize = 100;
 const REQUEST_TIME: Duration = Duration::from_secs(1);
