@@ -32,6 +32,7 @@ const DISK_BYTES = 1 << 20;
 const NVRAM_BYTES = 128 << 10;
 /** q35 and libvirt reserve the slots above. */
 const LAST_SLOT = 0x1c;
+const QUEUE_PIT_TICKS = ['-global', 'kvm-pit.lost_tick_policy=delay'];
 
 /** The newest q35 machine and the best CPU model of this host's QEMU. @throws AgentError */
 export async function defaultVm(): Promise<Vm> {
@@ -39,7 +40,10 @@ export async function defaultVm(): Promise<Vm> {
   const choices = { allowed: {}, bridges: [], drop: [] };
   const report = await resolveForImport(parseDomain(DEFAULT_DOMAIN, name), choices, hostProbes());
   const [refusal] = report.refusals;
-  if (refusal) throw new AgentError('missing-requirement', refusal.text);
+  if (refusal) {
+    const message = `failed to define the default machine (${refusal.text}): correct that, or give a VM's domain XML as FILE`;
+    throw new AgentError('missing-requirement', message);
+  }
   return { ...requireVm(report, name), interfaces: [] };
 }
 
@@ -115,10 +119,13 @@ export function testMachine(domain: Vm, folder: string): TestMachine {
     })),
   ];
   const { accel, emulator, machine, cpu, required_cpu_features, hpet, rng, video, devices, options } = domain;
+  // With the policy `discard`, a busy host would lose ticks that the test counts. QEMU uses the last value of a property.
+  const setsTickPolicy = JSON.stringify([options, domain.qemu_arguments]).includes('kvm-pit');
+  const qemu_arguments = [...domain.qemu_arguments, ...(setsTickPolicy ? QUEUE_PIT_TICKS : [])];
   const vm: Vm = {
     ...{ accel, emulator, machine, cpu, hpet, rng, video, devices, options },
     ...(required_cpu_features && { required_cpu_features }),
-    ...{ on_watchdog: domain.on_watchdog, on_crash: domain.on_crash, qemu_arguments: domain.qemu_arguments },
+    ...{ on_watchdog: domain.on_watchdog, on_crash: domain.on_crash, qemu_arguments },
     ...{ name: 'selftest', uuid: randomUUID(), memory_mib: 32, vcpus: 3 },
     ...{ max_vcpus: undefined, topology: undefined, console_log: undefined, vnc: undefined },
     ...{ firmware: join(folder, 'firmware.bin'), kernel: undefined, initrd: undefined, cmdline: '' },

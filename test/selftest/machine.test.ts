@@ -39,3 +39,10 @@ test('the machine refers to no file, network, identity or host setting of the do
   expect(vm.vnc).toBeUndefined();
   expect([domain.host_tuning === undefined, vm.host_tuning === undefined]).toEqual([false, true]);
 });
+
+test('the machine queues the ticks of the PIT, even if the domain discards them', () => {
+  const clock = "<clock offset='utc'><timer name='pit' tickpolicy='discard'/></clock>";
+  const discarding = readDomain(DOMAIN.replace('<devices>', `${clock}<devices>`), 'vm1.xml');
+  expect(testMachine(discarding, '/scratch').vm.qemu_arguments).toContain('kvm-pit.lost_tick_policy=delay');
+  expect(vm.qemu_arguments).toEqual([]);
+});
