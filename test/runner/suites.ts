@@ -360,7 +360,7 @@ export const LONG_SUITES: readonly Suite[] = [
   {
     name: 'selftest',
     description:
-      'kemari selftest: injected faults, the .deb on Debian 12 and 13, nested KVM on Linux 6.1 and 6.12',
+      'kemari selftest: injected faults, the .deb on Debian 12 and 13, the newest QEMU, nested KVM',
     packages: ['debootstrap', 'dpkg-dev', 'e2fsprogs', 'xz-utils', 'ovmf', 'swtpm'],
     images: ['debian-13', 'host-vm'],
     memory_mib: 3600,

@@ -1,5 +1,5 @@
 // Runs the built `kemari selftest` with directories of its own.
-import { readFile, readdir } from 'node:fs/promises';
+import { readFile, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect } from 'vitest';
@@ -8,7 +8,7 @@ import type { Report } from '../../../src/selftest/report.js';
 import { PROJECT } from '../../lab/project.js';
 import { temporaryFolder } from '../packages/workspace.js';
 
-export const KEMARI = join(PROJECT, 'dist/kemari');
+const KEMARI = join(PROJECT, 'dist/kemari');
 const KVM_CHECKS = ['kvm-timers', 'coalesced-io', 'vcpu-state', 'tsc'];
 
 export async function startSelftest(...words: string[]) {
@@ -53,4 +53,25 @@ export function expectPass(report: Report, skipped: readonly CheckId[] = []): vo
   expect(checksWith(report, 'skipped')).toEqual([...skipped, ...(report.accel === 'kvm' ? [] : KVM_CHECKS)]);
   expect(report.result).toBe('passed');
   for (const figure of Object.values(report.figures)) expect(figure?.p50).toBeGreaterThan(0);
+}
+
+export const drive = (device: string, target: string) =>
+  `<disk type='file' device='${device}'><driver name='qemu' type='raw'/><source file='/nowhere/${device}-${target.length}'/><target ${target}/></disk>`;
+
+export async function domainFile(
+  machine: string,
+  os: string,
+  devices: string,
+  cpu = 'Nehalem',
+): Promise<string> {
+  const file = join(await temporaryFolder(), 'vm1.xml');
+  const xml = `<domain type='kvm'><name>vm1</name><uuid>6f1c1d2e-3a4b-4c5d-8e6f-7a8b9c0d1e2f</uuid>
+    <memory unit='GiB'>512</memory><vcpu>16</vcpu>
+    <os><type arch='x86_64' machine='${machine}'>hvm</type>${os}</os>
+    <features><acpi/></features><cpu mode='custom'><model>${cpu}</model></cpu>
+    <devices>${drive('disk', "dev='vda' bus='virtio'")}${devices}
+      <interface type='bridge'><mac address='52:54:00:6b:00:01'/><source bridge='nowhere'/><model type='e1000'/></interface>
+    </devices></domain>`;
+  await writeFile(file, xml);
+  return file;
 }

@@ -1,13 +1,18 @@
-// `kemari selftest` from the .deb, and under nested KVM.
-import { join } from 'node:path';
+// `kemari selftest` from the installed .deb: in copies of Debian's root file systems, and under nested KVM.
+import { writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { execa } from 'execa';
 import { beforeAll, describe, expect, test } from 'vitest';
 import type { Report } from '../../../src/selftest/report.js';
+import { BACKPORTED_QEMU, downloadPackages } from '../../host-vm/packages.js';
 import { PROJECT } from '../../lab/project.js';
 import { VERSION, temporaryFolder } from '../packages/workspace.js';
-import { KEMARI, expectPass } from './command.js';
+import { checksWith, domainFile, expectPass } from './command.js';
 
 const HOST_VM_TIMEOUT_S = 1800;
+/** The hosts lack the packages that only a cluster needs. */
+const INSTALL = `dpkg --force-depends --force-unsafe-io --install dist/kemari_${VERSION}_amd64.deb >&2`;
+const SELFTEST = 'kemari selftest --json';
 
 async function reportOf(program: string, words: readonly string[]): Promise<Report> {
   const { stdout, stderr } = await execa(program, words, { cwd: PROJECT, reject: false });
@@ -16,38 +21,71 @@ async function reportOf(program: string, words: readonly string[]): Promise<Repo
   return JSON.parse(stdout) as Report;
 }
 
-describe('the installed .deb', () => {
-  beforeAll(async () => {
-    await execa('bash', ['packaging/build/package.sh', 'deb'], { cwd: PROJECT });
-  });
+async function inCopyOf(root: string, line: string): Promise<Report> {
+  const script = ['bash', 'test/scenarios/selftest/disposable.sh', root, await temporaryFolder(), line];
+  return reportOf('unshare', ['--mount', '--net', ...script]);
+}
 
-  test.for([
-    { name: "this machine's Debian", root: '/' },
-    { name: 'Debian 13', root: join(PROJECT, 'cache/debian-trixie/root') },
-  ])('passes on $name', async ({ root }) => {
-    const script = ['bash', 'test/scenarios/selftest/installed.sh', root, `dist/kemari_${VERSION}_amd64.deb`];
-    expectPass(await reportOf('unshare', ['--mount', '--net', ...script, await temporaryFolder()]));
-  });
+function inHostVm(line: string, ...options: string[]): Promise<Report> {
+  const run = ['test/host-vm/run.sh', '--timeout', String(HOST_VM_TIMEOUT_S), ...options];
+  return reportOf('bash', [...run, '--', 'bash', '-ec', line]);
+}
+
+beforeAll(async () => {
+  await execa('bash', ['packaging/build/package.sh', 'deb'], { cwd: PROJECT });
 });
 
+const DEBIAN_13 = join(PROJECT, 'cache/debian-trixie/root');
+
 test.for([
-  { kernel: 'debian-12', linux: '6.1', tracker: 'userfaultfd' },
-  { kernel: 'debian-13', linux: '6.12', tracker: 'pagemap-scan' },
-])(
-  'every check passes under nested KVM with Linux $linux',
-  { timeout: (HOST_VM_TIMEOUT_S + 60) * 1000 },
-  async ({ kernel, linux, tracker }) => {
-    const options = ['--kernel', kernel, '--timeout', String(HOST_VM_TIMEOUT_S)];
-    const report = await reportOf('bash', [
-      'test/host-vm/run.sh',
-      ...options,
-      '--',
-      KEMARI,
-      'selftest',
-      '--json',
-    ]);
+  { name: 'the local Debian', root: '/' },
+  { name: 'Debian 13', root: DEBIAN_13 },
+])('the selftest passes on $name', async ({ root }) => {
+  expectPass(await inCopyOf(root, `${INSTALL}; ${SELFTEST}`));
+});
+
+test('the selftest passes with the QEMU of the backports', async () => {
+  const update = await downloadPackages('debian-trixie', 'qemu', BACKPORTED_QEMU);
+  const report = await inCopyOf(DEBIAN_13, `${update}; ${INSTALL}; ${SELFTEST}`);
+  expectPass(report);
+  expect(report.qemu).toContain('bpo');
+});
+
+describe('under nested KVM', { timeout: (HOST_VM_TIMEOUT_S + 60) * 1000 }, () => {
+  test.for([
+    { kernel: 'debian-12', linux: '6.1', tracker: 'userfaultfd' },
+    { kernel: 'debian-13', linux: '6.12', tracker: 'pagemap-scan' },
+  ])('every check passes with Linux $linux', async ({ kernel, linux, tracker }) => {
+    const report = await inHostVm(`${INSTALL}; ${SELFTEST}`, '--kernel', kernel);
     expectPass(report);
     expect(report).toMatchObject({ accel: 'kvm', tracker });
     expect(report.kernel.split('.', 2).join('.')).toBe(linux);
-  },
-);
+  });
+
+  test('every check passes with the QEMU of the backports', async () => {
+    const update = await downloadPackages('host-vm', 'qemu', BACKPORTED_QEMU);
+    const report = await inHostVm(`${update}; ${INSTALL}; ${SELFTEST}`);
+    expectPass(report);
+    expect(report).toMatchObject({ accel: 'kvm', qemu: expect.stringContaining('bpo') as string });
+  });
+
+  test.for([
+    { request: 'KVM_SET_CLOCK', check: 'kvm-timers' },
+    { request: 'KVM_CHECK_EXTENSION', check: 'coalesced-io' },
+    { request: 'KVM_GET_REGS', check: 'vcpu-state' },
+    { request: 'KVM_SET_VCPU_EVENTS', check: 'init-signal' },
+    { request: 'KVM_SET_MSRS', check: 'tsc' },
+  ])('$check fails if $request bypasses the preload library', async ({ request, check }) => {
+    const folder = await temporaryFolder();
+    const [library, emulator] = [join(folder, 'bypass.so'), join(folder, 'qemu')];
+    const source = join(PROJECT, 'test/scenarios/selftest/bypass.c');
+    await execa('gcc', ['-shared', '-fPIC', `-DREQUEST=${request}`, '-o', library, source]);
+    const script = `#!/bin/sh\nLD_PRELOAD="${library} $LD_PRELOAD" exec qemu-system-x86_64 "$@"\n`;
+    await writeFile(emulator, script, { mode: 0o755 });
+    const file = await domainFile('pc-q35-7.2', '', `<emulator>${emulator}</emulator>`, 'qemu64');
+    const shares = ['--share', folder, '--share', dirname(file)];
+    expect(checksWith(await inHostVm(`${INSTALL}; ${SELFTEST} ${file}`, ...shares), 'failed')).toEqual([
+      check,
+    ]);
+  });
+});

@@ -7,9 +7,10 @@ import { examineSelftest } from '../../../src/doctor/examine-selftest.js';
 import { kvmProblem } from '../../../src/host/resources.js';
 import { FAULTS, type CheckId, type Fault } from '../../../src/selftest/checks.js';
 import { waitFor } from '../../lab/wait-for.js';
-import { temporaryFolder } from '../packages/workspace.js';
 import {
   checksWith,
+  domainFile,
+  drive,
   expectNothingLeft,
   expectPass,
   processesIn,
@@ -40,22 +41,6 @@ test.for(['userfaultfd', 'compare'])('the tracker %s passes, but records no pass
   expect(report.tracker).toBe(tracker);
   expect(await readdir(env.KEMARI_STATE_DIR)).toEqual([]);
 });
-
-const drive = (device: string, target: string) =>
-  `<disk type='file' device='${device}'><driver name='qemu' type='raw'/><source file='/nowhere/${device}-${target.length}'/><target ${target}/></disk>`;
-
-async function domainFile(machine: string, os: string, devices: string): Promise<string> {
-  const file = join(await temporaryFolder(), 'vm1.xml');
-  const xml = `<domain type='kvm'><name>vm1</name><uuid>6f1c1d2e-3a4b-4c5d-8e6f-7a8b9c0d1e2f</uuid>
-    <memory unit='GiB'>512</memory><vcpu>16</vcpu>
-    <os><type arch='x86_64' machine='${machine}'>hvm</type>${os}</os>
-    <features><acpi/></features><cpu mode='custom'><model>Nehalem</model></cpu>
-    <devices>${drive('disk', "dev='vda' bus='virtio'")}${devices}
-      <interface type='bridge'><mac address='52:54:00:6b:00:01'/><source bridge='nowhere'/><model type='e1000'/></interface>
-    </devices></domain>`;
-  await writeFile(file, xml);
-  return file;
-}
 
 test('a large UEFI domain with a TPM passes without its files, and the report omits its secrets', async () => {
   const file = await domainFile(
