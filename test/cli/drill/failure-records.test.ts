@@ -14,27 +14,14 @@ const KILL: Plan = {
 
 type Attributes = Readonly<Record<string, string>>;
 
-/** @param results the operation and the exit code of each failed action on n2 */
-function records(
-  n1: Attributes = {},
-  n2: Attributes = {},
-  ...results: readonly [string, number][]
-): FailureRecords {
+function records(n1: Attributes = {}, n2: Attributes = {}): FailureRecords {
   const states = Object.entries({ n1, n2 }).map(([node, attributes]) => {
     const pairs = Object.entries(attributes).map(
       ([name, value]) => `<nvpair name="${name}" value="${value}"/>`,
     );
     return `<node_state uname="${node}"><transient_attributes>${pairs.join('')}</transient_attributes></node_state>`;
   });
-  return {
-    attributes: transientAttributes(parseXml(`<cib>${states.join('')}</cib>`)),
-    failures: results.map(([operation, exit_code]) => ({
-      operation,
-      exit_code,
-      node: 'n2',
-      exit_reason: '',
-    })),
-  };
+  return transientAttributes(parseXml(`<cib>${states.join('')}</cib>`));
 }
 
 const commands = (before: FailureRecords, now: FailureRecords, plan = KILL) =>
@@ -79,15 +66,4 @@ test('a failure on a node that has returned from the fencing stays', () => {
   expect(
     commands(records(), records({ 'fail-count-vm1#asyncmon_0': '2' }), { ...KILL, fence: true }),
   ).toEqual([]);
-});
-
-test('only a new degraded result without a fail count is removed from the survivor', () => {
-  const degraded = records({}, {}, ['vm1_monitor_5000', 191]);
-  expect(commands(records(), degraded)).toEqual([cleanup('n2', 'monitor', '5000ms')]);
-  expect(commands(degraded, degraded)).toEqual([]);
-  expect(commands(records(), records({}, {}, ['vm1_monitor_5000', 1], ['vm2_monitor_5000', 191]))).toEqual(
-    [],
-  );
-  const counted = records({}, { 'fail-count-vm1#monitor_5000': '1' }, ['vm1_monitor_5000', 191]);
-  expect(commands(records(), counted)).toEqual([]);
 });

@@ -42,6 +42,11 @@ async function onTerminal(node: string, answer: string, ...options: string[]): P
   return result;
 }
 
+/** The supervisor deletes the degraded monitor result some seconds after the guest is protected. */
+async function expectNoFailures(node: string): Promise<void> {
+  await expect.poll(async () => (await guest.lab.status(node)).failures, { timeout: 90_000, interval: 1000 }).toEqual([]);
+}
+
 async function failCounts(node: string): Promise<string[]> {
   const status = await guest.lab.node(node).run(['cibadmin', '--query', '--scope', 'status']);
   return [...status.matchAll(/name="fail-count-([^"]+)" value="([^"]+)"/g)]
@@ -93,7 +98,7 @@ test("a kill on the primary keeps the connection, and removes only the drill's f
   );
   expect(exit_code).toBe(0);
   expect(await lab.node(primary).run(['kemari', 'status', '--check'])).not.toContain('last failure');
-  expect((await lab.status(primary)).failures).toEqual([]);
+  await expectNoFailures(primary);
   expect(await failCounts(primary)).toEqual(['vm1#monitor_6000=1', 'vm2#monitor_6000=1']);
   expect(await guest.primary()).toBe(secondary);
   await traffic.answered(50);
@@ -129,7 +134,7 @@ test('a fencing keeps the connections of both guests', async () => {
   if ((await second.primary()) === primary) await lab.node(primary).run(moveCommand('vm2', secondary));
   await pair();
   const traffics = [await startTraffic(guest), await startTraffic(second)];
-  const before = { boots: await guest.coldBoots(), failures: (await lab.status(secondary)).failures };
+  const boots = await guest.coldBoots();
   const times = {
     kept_running: true,
     gap_ms: expect.any(Number) as number,
@@ -146,7 +151,7 @@ test('a fencing keeps the connections of both guests', async () => {
   expect(await lab.node(secondary).run(['stonith_admin', '--history', primary, '--verbose'])).toContain(
     'kemari-drill',
   );
-  expect(before.failures).toEqual(expect.arrayContaining([...(await lab.status(secondary)).failures]));
-  expect(await guest.coldBoots()).toBe(before.boots);
+  await expectNoFailures(secondary);
+  expect(await guest.coldBoots()).toBe(boots);
   await Promise.all(traffics.map((traffic) => traffic.answered(50)));
 });
