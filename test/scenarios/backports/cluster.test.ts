@@ -71,7 +71,9 @@ test('QEMU and its storage daemon have no io_uring, and QEMU reports no deprecat
   );
   expect(descriptors).toContain(DISK);
   expect(descriptors).not.toContain('io_uring');
-  expect(await shell(primary, `cat /run/kemari/${RESOURCE}/qemu*.log`)).not.toContain('deprecated');
+  // QEMU before 11 needs debug-threads.
+  const log = await shell(primary, `cat /run/kemari/${RESOURCE}/qemu*.log`);
+  expect(log.replaceAll(/^.*debug-threads.*$/gm, '')).not.toContain('deprecated');
 });
 
 test('the guest boots on the new QEMU, and its TPM keeps its contents', async () => {

@@ -73,7 +73,9 @@ pub fn arguments(
         Purpose::Boot | Purpose::Incoming => ("", "on"),
         Purpose::TestRestore => ("-trial", "off"),
     };
-    add("-name", format!("guest={resource}{suffix}").into());
+    // virsh gets the vCPU times from the thread names. QEMU 11 always sets them, and warns about the option.
+    let name = format!("guest={resource}{suffix},debug-threads=on");
+    add("-name", name.into());
     add("-uuid", machine.uuid.to_string().into());
     add(
         "-machine",
@@ -312,7 +314,7 @@ mod tests {
         let (waits, tries) = (with(Purpose::Incoming), with(Purpose::TestRestore));
         assert_eq!(waits.len(), tries.len());
         let differs: Vec<_> = waits.iter().zip(&tries).filter(|(w, t)| w != t).collect();
-        let wanted = ["guest=vm1-trial", "share=off", "socket,id=orders"];
+        let wanted = ["guest=vm1-trial,", "share=off", "socket,id=orders"];
         assert_eq!(differs.len(), wanted.len());
         for ((_, tries), wanted) in differs.iter().zip(wanted) {
             assert!(tries.to_string_lossy().contains(wanted), "{tries:?}");

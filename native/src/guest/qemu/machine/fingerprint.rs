@@ -194,7 +194,6 @@ fn released_spelling(option: String) -> String {
             "-sandbox on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny"
                 .to_owned()
         }
-        Some(("-name", name)) => format!("-name {name},debug-threads=on"),
         Some(("-qmp", device)) => format!("-mon {},mode=control", device.replace(':', "=")),
         _ => option,
     }
