@@ -20,7 +20,7 @@ export interface HostVm {
   readonly reports_panic: boolean;
   /** The guest boots from a legacy virtio device, which SeaBIOS refuses on this host's QEMU. */
   readonly is_unbootable?: boolean;
-  /** Defined if the guest has a TPM. `problem`: why swtpm cannot be run. `apparmor_remedy`: its profile stops it. */
+  /** Defined if the guest has a TPM. `problem`: why swtpm cannot be run. `apparmor_remedy`: the command that lets it past its AppArmor profile. */
   readonly tpm?:
     { readonly problem: string | null; readonly apparmor_remedy?: string | undefined } | undefined;
   /** Why a secret file of the disks cannot be used. */

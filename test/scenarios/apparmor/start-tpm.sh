@@ -5,6 +5,7 @@ install -D -t /usr/lib/kemari dist/{kemari-engine,libkemari_qemu.so}
 install -D -m 644 -t /usr/share/kemari/apparmor packaging/apparmor/swtpm
 mountpoint -q /sys/kernel/security || mount -t securityfs securityfs /sys/kernel/security
 mkdir -p /run/kemari/vm1 /var/log/kemari
+ip link add br0 up type bridge
 truncate -s 512K /tmp/vm1.tpm
 echo "$KEMARI_TEST_SPEC" >/tmp/engine.json
 

@@ -29,7 +29,7 @@ const SPEC = {
     initrd: null,
     cmdline: '',
     memory_mib: 128,
-    interfaces: [],
+    interfaces: sample.machine.interfaces.map((nic) => ({ ...nic, properties: { bootindex: '1' } })),
     disks: [tpm],
   },
 };

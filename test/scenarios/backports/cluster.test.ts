@@ -16,7 +16,7 @@ const XML = domainXml({ disk: { source: DISK, format: 'qcow2' } })
   .replace(
     '<kernel>',
     `<loader readonly='yes' type='pflash'>/usr/share/OVMF/OVMF_CODE_4M.fd</loader>
-    <nvram template='/usr/share/OVMF/OVMF_VARS_4M.fd'>/srv/vm1.nvram</nvram><kernel>`,
+    <nvram template='/usr/share/OVMF/OVMF_VARS_4M.fd'>/var/lib/vm1_VARS.fd</nvram><kernel>`,
   )
   .replace(GUEST_INITRD, '/run/project/cache/guest-tpm/initrd.gz')
   .replace('</cmdline>', ' kemari.shell=1 kemari.modules=dm-crypt,xts,ecb</cmdline>')
