@@ -64,9 +64,15 @@ export function planDrill(evidence: DrillEvidence): Plan | Refusal {
     const elsewhere = `run this command on ${affected[0]?.survivor ?? 'another node'}`;
     return { reasons: [`the drill would fence this node and could not report the result: ${elsewhere}`] };
   }
-  const escalation = fence ? undefined : escalationOf(evidence);
-  if (escalation !== undefined)
-    return { reasons: [`on-fail=${escalation} would affect all resources on ${target}: use --fence`] };
+  const on_fail = fence ? undefined : harmfulOnFail(evidence);
+  if (on_fail === 'stop' || on_fail === 'block')
+    return {
+      reasons: [
+        `a monitor's on-fail=${on_fail} can prevent the failover: remove that setting, or use --fence`,
+      ],
+    };
+  if (on_fail !== undefined)
+    return { reasons: [`on-fail=${on_fail} would affect all resources on ${target}: use --fence`] };
   const others = [...onTarget].filter((id) => fence && !cluster.vms.some((vm) => vm.id === id));
   return { resource, fence, target, vms: affected, other_resources: others };
 }
@@ -110,11 +116,11 @@ function effectOn({ resource, protection: { primary, nodes } }: VmOverview, targ
   return replica === target ? [{ resource, loses: 'replica', survivor: primary }] : [];
 }
 
-/** The on-fail value with which a monitor that finds the dead engine would take the whole node out of service. */
-function escalationOf({ cib, resource }: DrillEvidence): string | undefined {
+/** The on-fail value with which a monitor that finds the dead engine would cost the guest or the whole node. */
+function harmfulOnFail({ cib, resource }: DrillEvidence): string | undefined {
   const settings = readResourceSettings(cib, resource);
   return settings?.operations
     .filter(({ name }) => name === 'monitor')
     .map(({ on_fail }) => on_fail ?? settings.operationDefault('monitor', 'on-fail'))
-    .find((value) => value === 'fence' || value === 'standby');
+    .find((value) => ['fence', 'standby', 'stop', 'block'].includes(value ?? ''));
 }

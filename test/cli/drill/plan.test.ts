@@ -110,11 +110,13 @@ test('a pending fencing or operation is refused, but a monitor is not', () => {
   expect(planDrill(evidence({ vm1: PAIR }, {}, 'pending="Monitoring"'))).toHaveProperty('target', 'n1');
 });
 
-test('a kill that on-fail would turn into a fencing needs --fence', () => {
+test.for(['fence', 'standby', 'stop', 'block'])('on-fail=%s allows only --fence', (value) => {
   const cib =
     parseXml(`<configuration><clone id="c"><primitive id="vm1" provider="kemari" type="vm"><operations>
-    <op id="m" name="monitor" interval="5s" role="Promoted" on-fail="fence"/></operations></primitive></clone></configuration>`);
-  expect(planDrill(evidence({ vm1: PAIR }, { cib }))).toEqual(refusal(/^on-fail=fence .* use --fence$/));
+    <op id="m" name="monitor" interval="5s" role="Promoted" on-fail="${value}"/></operations></primitive></clone></configuration>`);
+  expect(planDrill(evidence({ vm1: PAIR }, { cib }))).toEqual(
+    refusal(new RegExp(`on-fail=${value} .* use --fence$`)),
+  );
   expect(planDrill(evidence({ vm1: PAIR }, { cib, fence: true }))).toHaveProperty('target', 'n1');
 });
 
