@@ -9,8 +9,8 @@ import { machineSpec } from '../config/machine-spec.js';
 import { readVm } from '../config/read-config.js';
 import { FAULTS } from '../selftest/checks.js';
 import { defaultVm } from '../selftest/machine.js';
-import { currentVersions, recordPass } from '../selftest/record.js';
-import { describeReport, reportOf } from '../selftest/report.js';
+import { currentVersions, readPasses, recordPass } from '../selftest/record.js';
+import { describeReport, reportOf, requireKvm } from '../selftest/report.js';
 import { runSelftest } from '../selftest/run.js';
 import { withProgress } from './progress.js';
 
@@ -56,7 +56,12 @@ export async function selftest(given: SelftestArguments, env: Environment): Prom
     ...{ kemari: version, host_cpu: cpus()[0]?.model ?? 'unknown', emulator, ...versions },
     ...{ machine: domain.machine, cpu: domain.cpu, injected: fault ?? null },
   };
-  const report = reportOf(subject, results, Math.round((monotonic() - started) / 1000));
+  const hadKvm = (await readPasses(env)).some((pass) => pass.emulator === emulator && pass.accel === 'kvm');
+  const report = reportOf(
+    subject,
+    hadKvm && domain.accel !== 'tcg' ? requireKvm(results) : results,
+    Math.round((monotonic() - started) / 1000),
+  );
   // A pass with another tracker says nothing about the one that the VMs use by default.
   if (report.result === 'passed' && report.accel !== undefined && tracker === 'auto' && !fault) {
     const pass = {

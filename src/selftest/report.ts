@@ -57,6 +57,14 @@ export interface Report extends Subject, Partial<NonNullable<Results['selection'
   readonly figures: Results['figures'];
 }
 
+/** Fails a test that fell back to emulation although KVM has passed on this host, as after a bad update. */
+export function requireKvm(results: Results): Results {
+  const { selection, checks } = results;
+  if (selection?.accel !== 'tcg') return results;
+  const detail = `KVM has passed on this host, but is now unavailable: ${selection.accel_reason ?? ''}`;
+  return { ...results, checks: { ...checks, start: { result: 'failed', detail } } };
+}
+
 export function reportOf(subject: Subject, { selection, checks, figures }: Results, seconds: number): Report {
   const isPassed = IDS.every((id) => checks[id] !== undefined && checks[id].result !== 'failed');
   const listed = IDS.map((id): CheckReport => {

@@ -1,7 +1,13 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { CHECKS, FAULTS } from '../../src/selftest/checks.js';
-import { describeReport, reportOf, type Results, type Subject } from '../../src/selftest/report.js';
+import {
+  describeReport,
+  reportOf,
+  requireKvm,
+  type Results,
+  type Subject,
+} from '../../src/selftest/report.js';
 
 const SUBJECT: Subject = {
   ...{ kemari: '0.3.0', kernel: '6.12', host_cpu: 'EPYC', emulator: '/usr/bin/qemu', qemu: '10.0.0' },
@@ -24,6 +30,15 @@ test('a failed check fails the test and has a remedy', () => {
   const failed = report({ ...PASSED, ram: { result: 'failed', detail: 'one\npage' } });
   expect(failed.result).toBe('failed');
   expect(describeReport(failed)).toMatch(/^FAIL {2}ram: .+ \(one\\u\{a\}page\)\n {6}do: run kemari/m);
+});
+
+test.for([
+  ['tcg', 'cannot open /dev/kvm', 'failed'],
+  ['kvm', null, 'passed'],
+] as const)('where KVM has passed before, %s with the reason %s has %s', ([accel, accel_reason, result]) => {
+  const { figures } = report(PASSED);
+  const selection = { accel, accel_reason, tracker: 'pagemap-scan', tracker_reason: null };
+  expect(reportOf(SUBJECT, requireKvm({ selection, checks: PASSED, figures }), 9).result).toBe(result);
 });
 
 test('the test does not pass if a check was not reached', () => {

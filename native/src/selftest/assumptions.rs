@@ -104,7 +104,12 @@ fn check_clocks(test: &mut TestGuest, is_kvm: bool, results: &mut Results) -> Ou
     let longest = last.during.end - first.during.start;
     let mut compare = |check, name: &str, read: fn(&[u8]) -> Option<Duration>| {
         let (Some(from), Some(to)) = (read(&first.state), read(&last.state)) else {
-            return results.skip(check, format!("the device state has no {name}"));
+            // A CPU model can lack kvmclock.
+            let absent = match check {
+                Check::KvmTimers => Results::skip,
+                _ => Results::fail,
+            };
+            return absent(results, check, format!("the device state has no {name}"));
         };
         let passed = to.saturating_sub(from);
         if passed + CLOCK_TOLERANCE < shortest || passed > longest + CLOCK_TOLERANCE {
