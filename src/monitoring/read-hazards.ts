@@ -1,10 +1,13 @@
 // Collects the hazards that `kemari status` reports: settings and faults that would cost a guest later.
+import type { Element } from '../common/xml.js';
 import { parseCmap } from '../pacemaker/corosync-links.js';
 import { fencingHazards } from '../pacemaker/fencing-hazards.js';
 import { readFencingSettings } from '../pacemaker/fencing-settings.js';
 import { hazardsOf, type Hazard } from '../pacemaker/hazards.js';
+import { flag } from '../pacemaker/parameter-kinds.js';
 import { quorumHazard, quorumVotes } from '../pacemaker/quorum-votes.js';
 import { readResourceSettings } from '../pacemaker/resource-settings.js';
+import { vmResources } from '../pacemaker/resources.js';
 import { cibConfiguration, corosyncMap } from '../pacemaker/tools.js';
 import type { Overview } from './overview.js';
 
@@ -25,11 +28,20 @@ export async function readHazards({ cluster, vms }: Overview): Promise<Hazards> 
     enabled.map(({ resource, protection }) => {
       const vm = root && readResourceSettings(root, resource);
       const nodes = protection.nodes.filter(({ role }) => role !== null).map(({ node }) => node);
-      const ofCib =
-        root && vm
-          ? [...fencingHazards(readFencingSettings(root), cluster, nodes), ...hazardsOf(root, vm)]
+      const fencing =
+        root && !allowsUnfenced(root, resource)
+          ? fencingHazards(readFencingSettings(root), cluster, nodes)
           : [];
-      return [resource, [...(quorum ? [quorum] : []), ...ofCib]];
+      return [
+        resource,
+        [...(quorum ? [quorum] : []), ...(root && vm ? [...fencing, ...hazardsOf(root, vm)] : [])],
+      ];
     }),
   );
+}
+
+function allowsUnfenced(cib: Element, resource: string): boolean {
+  const vm = vmResources(cib).find(({ id }) => id === resource);
+  const parsed = flag.parse(vm?.parameters.get('allow_unfenced') ?? 'false');
+  return 'value' in parsed && parsed.value;
 }

@@ -2,7 +2,7 @@
 import type { ClusterStatus } from './cluster-status.js';
 import type { FencingDevice, FencingSettings } from './fencing-settings.js';
 import type { Hazard } from './hazards.js';
-import { fencingProblem } from './power-fencing.js';
+import { fencingProblem, LEAVES_RUNNING } from './power-fencing.js';
 
 type Resources = Pick<ClusterStatus, 'instances' | 'failures'>;
 
@@ -36,8 +36,9 @@ export function fencingHazards(
   });
 }
 
-/** A device that discovers its targets counts for every node. */
-function mayFence({ hosts }: FencingDevice, node: string): boolean {
+/** A device that discovers its targets counts for every node. fence_kdump only waits for a crash dump. */
+function mayFence({ agent, hosts }: FencingDevice, node: string): boolean {
+  if (agent === 'fence_kdump' || LEAVES_RUNNING.test(agent)) return false;
   return !hosts || [...hosts].some((host) => host.toLowerCase() === node.toLowerCase());
 }
 

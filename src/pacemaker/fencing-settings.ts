@@ -3,7 +3,7 @@ import { descendants, type Element } from '../common/xml.js';
 import { isUnfenced, isYes } from './cib.js';
 import { nonPowerFenceAgent } from './power-fencing.js';
 import { time } from './quantities.js';
-import { pairsOf } from './resources.js';
+import { pairsOf, primitives, type Primitive } from './resources.js';
 
 export interface FencingDevice {
   readonly id: string;
@@ -48,10 +48,9 @@ export function readFencingSettings(cib: Element): FencingSettings {
     // A negative value makes Pacemaker calculate the timeout.
     diskless: isYes(values.get('have-watchdog')) && (watchdog.startsWith('-') || timeOf(watchdog) > 0),
     devices: new Map(
-      descendants(cib, 'primitive')
-        .filter(({ attributes }) => attributes.get('class') === 'stonith')
-        .map(readDevice)
-        .map((device) => [device.id, device]),
+      primitives(cib)
+        .filter(({ base }) => base.attributes.get('class') === 'stonith')
+        .map((primitive) => [primitive.id, readDevice(primitive)]),
     ),
   };
 }
@@ -66,15 +65,14 @@ function byNode(text: string | undefined): Map<string, string> {
   return new Map(entries.flatMap((entry) => (entry ? [[entry[1] ?? '', entry[2] ?? ''] as const] : [])));
 }
 
-function readDevice(primitive: Element): FencingDevice {
-  const values = pairsOf(primitive, 'instance_attributes');
+function readDevice({ id, primitive, base: definition, parameters: values }: Primitive): FencingDevice {
   const base = values.get('pcmk_delay_base') ?? '';
   const delays = byNode(base);
   const hosts = [...wordsOf(values.get('pcmk_host_list')), ...byNode(values.get('pcmk_host_map')).keys()];
   const isStatic = (values.get('pcmk_host_check') ?? 'static-list') === 'static-list';
   return {
-    id: primitive.attributes.get('id') ?? '',
-    agent: primitive.attributes.get('type') ?? '',
+    id,
+    agent: definition.attributes.get('type') ?? '',
     disabled: pairsOf(primitive, 'meta_attributes').get('target-role')?.toLowerCase() === 'stopped',
     hosts: isStatic && hosts.length > 0 ? new Set(hosts) : undefined,
     delayOf: (node) => timeOf(delays.get(node) ?? base),

@@ -2,7 +2,7 @@ import { descendants, type Element } from '../common/xml.js';
 import { namesOfNodes } from './cib.js';
 
 /** Fabric and no-op fence agents. They leave the node running, so its guest could still send output. */
-const LEAVES_RUNNING =
+export const LEAVES_RUNNING =
   /^(?:fence_(?:scsi|mpath|brocade|sanbox2|cisco_mds|ifmib|dummy|heuristics_ping)|null)$/;
 
 /**

@@ -27,15 +27,25 @@ export interface VmResource {
   readonly parameters: ReadonlyMap<string, string>;
 }
 
+export interface Primitive extends VmResource {
+  /** The element that names the agent: the resource template, or the primitive itself. */
+  readonly base: Element;
+}
+
+export function primitives(cib: Element): Primitive[] {
+  const templates = descendants(cib, 'template');
+  return descendants(cib, 'primitive').map((primitive) => {
+    const base = templates.find((one) => idOf(one) === primitive.attributes.get('template')) ?? primitive;
+    const parameters = new Map([base, primitive].flatMap((one) => [...pairsOf(one, 'instance_attributes')]));
+    return { id: idOf(primitive), primitive, base, parameters };
+  });
+}
+
 /** Lists the ocf:kemari:vm resources in CIB order. */
 export function vmResources(cib: Element): VmResource[] {
-  const templates = descendants(cib, 'template');
-  return descendants(cib, 'primitive').flatMap((primitive) => {
-    const base = templates.find((one) => idOf(one) === primitive.attributes.get('template')) ?? primitive;
-    if (base.attributes.get('provider') !== 'kemari' || base.attributes.get('type') !== 'vm') return [];
-    const parameters = new Map([base, primitive].flatMap((one) => [...pairsOf(one, 'instance_attributes')]));
-    return [{ id: idOf(primitive), primitive, parameters }];
-  });
+  return primitives(cib).filter(
+    ({ base: { attributes } }) => attributes.get('provider') === 'kemari' && attributes.get('type') === 'vm',
+  );
 }
 
 /** Finds the element of one of the given types that contains the primitive. */

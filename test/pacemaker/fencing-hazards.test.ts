@@ -37,6 +37,7 @@ function reasons(
 
 test('a usable device is no hazard, even before it has started or after it has recovered', () => {
   expect(reasons(PDU)).toBe('');
+  expect(reasons(`${PDU.replaceAll('primitive', 'template')}<primitive id="a" template="pdu"/>`)).toBe('');
   expect(reasons(PDU, { failed: ['pdu'], running: ['pdu'] })).toBe('');
   expect(reasons(PDU, { failed: ['pdu_2'] })).toBe('');
   expect(reasons(PDU + device('discovers'), { failed: ['pdu'] })).toBe('');
@@ -45,6 +46,7 @@ test('a usable device is no hazard, even before it has started or after it has r
 });
 
 test('a node that cannot be fenced is a hazard', () => {
+  expect(reasons(PDU + device('dump', {}, {}, 'fence_kdump'), { failed: ['pdu'] })).toMatch(/pdu has failed/);
   expect(reasons(PDU, { failed: ['pdu'] })).toMatch(/pdu has failed.*pcs stonith cleanup pdu$/);
   expect(reasons(device('pdu', {}, { 'target-role': 'Stopped' }))).toMatch(/pcs stonith enable pdu$/);
   expect(reasons(device('other', { pcmk_host_list: 'n2' }))).toMatch(/^no device can fence n1/);
