@@ -152,6 +152,9 @@ fn take_series(
     test.exchange(Load::Reading)?;
     wait::rounds("the booted guest", || Ok(test.status()), blame)?;
     let vcpus = (test.guest.monitor.execute("query-cpus-fast", &Value::Null)).blame(Check::Qmp)?;
+    if is_kvm {
+        delay_write_backs(test, &vcpus[2])?;
+    }
     let (mut series, mut starved) = (Vec::new(), None::<Starved>);
     for number in 0..count {
         test.send(Load::Reading)?;
@@ -177,7 +180,7 @@ fn take_series(
                 results.fail(Check::Ram, detail);
             }
             if number % 4 < 2 {
-                match starve(&vcpus[2 - number % 4]) {
+                match starve(&vcpus[2 - number % 4], None) {
                     Ok(thread) => starved = Some(thread),
                     Err(error) => results.skip(Check::InitSignal, format!("ptrace: {error}")),
                 }
@@ -199,6 +202,27 @@ fn take_series(
     Ok(series)
 }
 
+/// Makes vCPU 0 send an INIT before `vcpu` has written its saved state back to KVM. The thread must run until then, because a
+/// resume can wait for it (`kvmclock_vm_state_change` in QEMU's hw/i386/kvm/clock.c).
+fn delay_write_backs(test: &mut TestGuest, vcpu: &Value) -> Outcome {
+    const KVM_SET_REGS: u32 = 0x4090_ae82;
+    // A pause shows nothing if an earlier INIT is still pending.
+    const PAUSES: usize = 5;
+    for _ in 0..PAUSES {
+        let mut starved = None;
+        test.save(AfterSave::Resume, |_| {
+            // The series reports a refused ptrace(2).
+            starved = starve(vcpu, Some(KVM_SET_REGS)).ok();
+            Ok(())
+        })?;
+        await_init(test)?;
+        drop(starved);
+        let blame = |lost| blame_interrupt(lost, false);
+        wait::rounds("the resumed guest", || Ok(test.status()), blame)?;
+    }
+    Ok(())
+}
+
 /// Gives vCPU 0 the time to send an INIT before vCPU 2 has resumed.
 fn await_init(test: &TestGuest) -> Outcome {
     // After two sleeps, vCPU 0 is past an INIT from before the pause.
@@ -210,8 +234,11 @@ fn await_init(test: &TestGuest) -> Outcome {
 }
 
 /// `vcpu` is an entry of `query-cpus-fast`.
-fn starve(vcpu: &Value) -> io::Result<Starved> {
-    Starved::start(serde_json::from_value(vcpu["thread-id"].clone())?)
+fn starve(vcpu: &Value, at_request: Option<u32>) -> io::Result<Starved> {
+    Starved::start(
+        serde_json::from_value(vcpu["thread-id"].clone())?,
+        at_request,
+    )
 }
 
 /// The check that explains the `lost` interrupt best.

@@ -1,5 +1,6 @@
 //! The floor of a checkpoint pause: QEMU stops the guest, saves the device state and resumes. No RAM is scanned or copied.
 
+use std::thread;
 use std::time::{Duration, SystemTime};
 
 use kemari_selftest_guest::Load;
@@ -51,6 +52,9 @@ pub(super) fn measure(test: &mut TestGuest) -> Outcome<Option<Quantiles>> {
     wait::measure(|| {
         test.exchange(Load::Idle)?;
         let parts = pause(&mut test.guest, &mut test.state).blame(Check::Qmp)?;
-        Ok(parts.map(|parts| parts.iter().sum()))
+        let paused = parts.map(|parts| parts.iter().sum());
+        // The engine would wait for an ack. Otherwise the next pause would include the wake-up of the idle vCPUs.
+        thread::sleep(paused.unwrap_or_default());
+        Ok(paused)
     })
 }

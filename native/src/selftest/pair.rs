@@ -154,7 +154,7 @@ impl Pair {
     fn check_switchover(&mut self, results: &mut Results) -> Outcome {
         let check = Check::Switchover;
         self.use_protected_guest(check)?;
-        self.await_rounds("the protected guest", check)?;
+        self.await_rounds("the protected guest", Check::Interrupts)?;
         // The files outlive the demotion, at which the primary gives up its RAM.
         let source = self.primary.ram().blame(check)?;
         let target = self.secondary.ram().blame(check)?;
@@ -172,7 +172,7 @@ impl Pair {
             results.fail(check, format!("the replica differs {place}"));
         }
         self.promote_secondary(check)?;
-        self.await_rounds("the moved guest", check)?;
+        self.await_rounds("the moved guest", Check::Interrupts)?;
         results.pass(check);
         Ok(())
     }
