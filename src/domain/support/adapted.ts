@@ -275,7 +275,7 @@ export const ADAPTED = {
     effect: 'omitted: the guest has COM1 instead of hvc0; kemari import adds the virtio console',
   },
   'console-backend': {
-    xml: "A console of type `unix`, `null`, `stdio` or `vc`; `append='off'`",
+    xml: "A console of type `unix`, `null`, `stdio`, `vc`, `spicevmc`, `spiceport` or `dbus`; `append='off'`",
     paths: 'devices/{serial,console}/{log,protocol,address}',
     effect: 'kemari console serves the console, which only appends to one log file',
   },
