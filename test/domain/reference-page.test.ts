@@ -32,11 +32,10 @@ function tables(): string {
     ),
     section(
       'Adapted',
-      ['XML', 'Notice', 'Minor'],
+      ['XML', 'Notice'],
       Object.entries(ADAPTED).map(([feature, row]) => [
         xmlOf(row),
-        markdown(row.effect),
-        MINOR.includes(feature) ? code(feature) : '',
+        `${markdown(row.effect)}${MINOR.includes(feature) ? ` (minor: ${code(feature)})` : ''}`,
       ]),
     ),
     section(
