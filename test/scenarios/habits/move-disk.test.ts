@@ -66,24 +66,17 @@ test('a replicated disk moves under a running guest, although one node gets a st
   expect(await guest.coldBoots()).toBe(1);
 });
 
-/** Shuts the guest down and returns the node that has its newest data. */
-async function disable(): Promise<string> {
-  await run('pcs resource disable vm1-clone --wait');
-  const read = async (node: string) =>
-    JSON.parse(await shell(guest, node, 'cat /var/lib/kemari/vm1/state.json')) as {
-      generation: number;
-      owner: string;
-    };
-  const states = await Promise.all(guest.lab.nodes.map(read));
-  return states.reduce((one, other) => (other.generation > one.generation ? other : one)).owner;
-}
+const disable = () => run('pcs resource disable vm1-clone --wait');
 
 test('the guest does not boot from a stale copy while the other node has its disk', async () => {
-  await guest.protected();
-  for (const node of guest.lab.nodes) await shell(guest, node, `cp ${NEW} ${STALE}`);
+  const owner = await guest.protected();
+  await shell(guest, owner, `cp ${NEW} ${STALE}`);
+  // A replica that has seen the shutdown is current, and the guest would boot there.
+  await run(`pcs resource ban vm1-clone ${guest.other(owner)} --wait`);
   const entries = await write();
   const boots = await guest.coldBoots();
-  const owner = await disable();
+  await disable();
+  await run('pcs resource clear vm1-clone');
   await shell(guest, owner, useImage(STALE, 'qcow2'));
   await run('pcs resource enable vm1-clone');
   await awaitReason(guest, 'n1', 'was replaced or modified outside Kemari');
