@@ -76,7 +76,7 @@ const runner = async (...args: string[]) => (await checkout()).run(args);
 test('npm test runs only the default suite, and fails on a skip without a reason', async () => {
   const { exitCode, total, calls } = await runner('run', 'test');
   expect([exitCode, total]).toEqual([1, '7 passed, 2 failed']);
-  expect(calls).toContain('--lib -- simulation::\n');
+  expect(calls).toContain('--lib -- simulation:: --skip simulation::faults::\n');
   expect(calls).toContain('--lib --test added -- --skip simulation::\n');
   expect(calls).toContain('lint -- --skip clippy-fuzz\n');
   expect(calls).toContain('--lib --test added --test qemu --no-run\n');
@@ -88,7 +88,7 @@ test('npm test runs only the default suite, and fails on a skip without a reason
 test('test:fast accepts and lists a skip without a reason', async () => {
   const { exitCode, total, stdout, calls } = await runner('run', 'test-fast');
   expect(calls).toContain('--no-fail-fast --test disk_model -- --skip deep::\n');
-  expect([exitCode, total]).toEqual([0, '4 passed, 0 failed, 1 skipped']);
+  expect([exitCode, total]).toEqual([0, '5 passed, 0 failed, 1 skipped']);
   expect(stdout).toContain('skipped: unit > a > no reason');
 });
 
@@ -136,7 +136,7 @@ test('an interrupted run keeps its results, and --resume runs only the rest', as
   expect(exitCode).toBe(1);
 
   const resumed = await run(['run', ...suites, '--resume']);
-  expect(resumed).toMatchObject({ exitCode: 0, total: '2 passed, 0 failed' });
+  expect(resumed).toMatchObject({ exitCode: 0, total: '3 passed, 0 failed' });
   expect(resumed.stdout).toContain('2 of 2 suites passed');
   expect(resumed.calls).not.toContain('--test qemu');
   expect((await run(['needs', ...suites, '--resume'])).stdout).toMatch(/^0\n\n\n\{/);
