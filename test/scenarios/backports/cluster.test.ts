@@ -19,8 +19,14 @@ const XML = domainXml({ disk: { source: DISK, format: 'qcow2' } })
     <nvram template='/usr/share/OVMF/OVMF_VARS_4M.fd'>/var/lib/vm1_VARS.fd</nvram><kernel>`,
   )
   .replace(GUEST_INITRD, '/run/project/cache/guest-tpm/initrd.gz')
-  .replace('</cmdline>', ' kemari.shell=1 kemari.modules=dm-crypt,xts,ecb</cmdline>')
+  .replace('</cmdline>', ' kemari.shell=1 kemari.modules=dm-crypt,xts,ecb,ahci,sd_mod</cmdline>')
   .replace('</devices>', "<tpm model='tpm-crb'><backend type='emulator'/></tpm></devices>");
+
+/** QEMU 11.1 cannot load the virtio devices of Debian's QEMU 10.0, which have larger queues. */
+const WITHOUT_VIRTIO = XML.replace("dev='vda' bus='virtio'", "dev='sda' bus='sata'").replace(
+  "<model type='virtio'/>",
+  "<model type='e1000'/>",
+);
 
 let guest: ProtectedGuest;
 let installQemu: string;
@@ -33,7 +39,7 @@ beforeAll(async () => {
   guest = await ProtectedGuest.hosts({ debian: 'trixie' });
   for (const node of guest.lab.nodes) await shell(node, installFirmware);
   await shell('n1', `qemu-img create -f qcow2 ${DISK} 64M`);
-  await writeDomain(guest.lab, RESOURCE, XML);
+  await writeDomain(guest.lab, RESOURCE, WITHOUT_VIRTIO);
   await guest.lab.node('n1').run(createCommand(RESOURCE));
 });
 useProtectedGuest(() => guest);
@@ -45,6 +51,7 @@ async function qemuOn(node: string): Promise<string> {
 
 test('the connection and the TPM survive a rolling upgrade from QEMU 10.0 and a power failure', async () => {
   const session = await openShell(guest.lab);
+  await session.run('busybox ln -s sda /dev/vda');
   expect(await session.run('[ -d /sys/firmware/efi ] && /bin/luks create && /bin/luks write secret')).toBe(
     'created\nwritten',
   );
@@ -76,14 +83,17 @@ test('QEMU and its storage daemon have no io_uring, and QEMU reports no deprecat
   expect(log.replaceAll(/^.*debug-threads.*$/gm, '')).not.toContain('deprecated');
 });
 
-test('the guest boots on the new QEMU, and its TPM keeps its contents', async () => {
+test('the guest boots with virtio on the new QEMU, keeps its TPM, and survives a power failure', async () => {
   const before = await openShell(guest.lab);
   expect(await before.run('/bin/luks note kept')).toBe('noted');
   await before.close();
   await pcsResource(guest, 'disable');
+  await writeDomain(guest.lab, RESOURCE, XML);
   await pcsResource(guest, 'enable');
   await guest.protected();
   const after = await openShell(guest.lab);
+  expect(await after.run('/bin/luks noted')).toBe('kept');
+  await cutPower(guest);
   expect(await after.run('/bin/luks noted')).toBe('kept');
   await after.close();
   expect(await guest.coldBoots()).toBe(2);
