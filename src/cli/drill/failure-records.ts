@@ -50,7 +50,11 @@ function cleanup(resource: string, node: string, operation: string): CommandLine
 }
 
 /** The supervisor reports the kill as `asyncmon`, unless a monitor finds it first. A fencing leaves no fail count. Pure. */
-export function cleanupCommands({ resource, target, fence }: Plan, before: FailureRecords, now: FailureRecords): CommandLine[] {
+export function cleanupCommands(
+  { resource, target, fence }: Plan,
+  before: FailureRecords,
+  now: FailureRecords,
+): CommandLine[] {
   if (fence) return [];
   const earlier = before.get(target) ?? new Map<string, string>();
   const restore = (name: string): CommandLine => {

@@ -44,7 +44,9 @@ async function onTerminal(node: string, answer: string, ...options: string[]): P
 
 /** The supervisor deletes the degraded monitor result some seconds after the guest is protected. */
 async function expectNoFailures(node: string): Promise<void> {
-  await expect.poll(async () => (await guest.lab.status(node)).failures, { timeout: 90_000, interval: 1000 }).toEqual([]);
+  await expect
+    .poll(async () => (await guest.lab.status(node)).failures, { timeout: 90_000, interval: 1000 })
+    .toEqual([]);
 }
 
 async function failCounts(node: string): Promise<string[]> {
