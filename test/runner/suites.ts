@@ -338,7 +338,7 @@ export const LONG_SUITES: readonly Suite[] = [
     name: 'backports',
     description: "The QEMU of Debian 13's backports: upgrade from 10.0, failover, UEFI with a TPM, and KVM",
     packages: [...CLUSTER, 'debootstrap', 'e2fsprogs', 'xz-utils', 'ovmf', ...TPM],
-    images: ['debian-13', 'guest-tpm', 'host-vm'],
+    images: ['debian-13', 'guest-pc', 'guest-tpm', 'host-vm'],
     memory_mib: 3600,
     vitest: [scenarios('backports')],
   },

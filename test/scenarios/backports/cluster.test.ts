@@ -11,14 +11,18 @@ import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 import { cutPower, rollingUpgrade } from '../upgrade/procedure.js';
 
 const DISK = '/srv/vm1.qcow2';
-const XML = domainXml({ disk: { source: DISK, format: 'qcow2' } })
+const INITRD = '/srv/initrd.gz';
+const XML = domainXml({
+  kernel: '/run/project/cache/guest-pc/vmlinuz',
+  disk: { source: DISK, format: 'qcow2' },
+})
   .replace('pc-i440fx-7.2', 'pc-q35-10.0')
   .replace(
     '<kernel>',
     `<loader readonly='yes' type='pflash'>/usr/share/OVMF/OVMF_CODE_4M.fd</loader>
     <nvram template='/usr/share/OVMF/OVMF_VARS_4M.fd'>/var/lib/vm1_VARS.fd</nvram><kernel>`,
   )
-  .replace(GUEST_INITRD, '/run/project/cache/guest-tpm/initrd.gz')
+  .replace(GUEST_INITRD, INITRD)
   .replace('</cmdline>', ' kemari.shell=1 kemari.modules=dm-crypt,xts,ecb,ahci,sd_mod</cmdline>')
   .replace('</devices>', "<tpm model='tpm-crb'><backend type='emulator'/></tpm></devices>");
 
@@ -39,6 +43,8 @@ beforeAll(async () => {
   guest = await ProtectedGuest.hosts({ debian: 'trixie' });
   for (const node of guest.lab.nodes) await shell(node, installFirmware);
   await shell('n1', `qemu-img create -f qcow2 ${DISK} 64M`);
+  // The second archive replaces the kernel modules with those for emulated hardware.
+  await shell('n1', `cat cache/guest-{tpm,pc}/initrd.gz >${INITRD}`);
   await writeDomain(guest.lab, RESOURCE, WITHOUT_VIRTIO);
   await guest.lab.node('n1').run(createCommand(RESOURCE));
 });
