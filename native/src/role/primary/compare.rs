@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use super::{Engine, Fatal, Mode, Ports, Primary};
+use super::{Engine, Mode, Ports, Primary};
 use crate::checkpoint::{Flush, SyncMode};
 use crate::compare::{Payoff, Reason, Unmatched};
 use crate::control::messages::CompareStatus;
@@ -44,6 +44,12 @@ struct Run {
     has_matched: bool,
     /// The secondary expects traffic at the rate of ordinary checkpoints ([`crate::spec::Spec::silence`]).
     next_heartbeat: Instant,
+}
+
+/// The checkpoint that is about to be taken, and the input that the guest has not read before it.
+pub(super) struct NextRun {
+    epoch: u64,
+    unread_bytes: Vec<u64>,
 }
 
 impl Run {
@@ -133,13 +139,13 @@ impl<P: Ports> Primary<P> {
             && !self.drive_changes.is_active()
     }
 
-    /// Takes a checkpoint. In compare mode, asks the secondary to run the follower from it.
-    pub(super) fn checkpoint_and_follow(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
+    /// Ends the run before a checkpoint. In compare mode, returns the start of the next run.
+    pub(super) fn end_comparison(&mut self, engine: &Engine<P>) -> Option<NextRun> {
         let previous = self.comparison.run.take();
         if engine.tuning.sync_mode != SyncMode::Compare {
             // A later change to compare mode starts a fresh attempt.
             self.comparison.payoff = Payoff::default();
-            return self.checkpoint(engine);
+            return None;
         }
         if let Some(run) = &previous {
             let unmatched = self.output.buffer().open().len();
@@ -149,10 +155,16 @@ impl<P: Ports> Primary<P> {
             }
         }
         self.comparison.checkpoint_began = Some((engine.now(), previous.is_some()));
-        // The guest can only read more until it pauses.
-        let unread_bytes = self.guest.unread_input_bytes();
-        let (generation, epoch) = (self.generation, self.output.next_epoch());
-        self.checkpoint(engine)?;
+        Some(NextRun {
+            epoch: self.output.next_epoch(),
+            // The guest can only read more until it pauses.
+            unread_bytes: self.guest.unread_input_bytes(),
+        })
+    }
+
+    /// Asks the secondary to run the follower from the checkpoint just taken.
+    pub(super) fn follow(&mut self, engine: &mut Engine<P>, next: NextRun) {
+        let (generation, epoch) = (self.generation, next.epoch);
         let now = engine.now();
         // The guest can postpone a checkpoint.
         if self.output.next_epoch() > epoch
@@ -161,12 +173,11 @@ impl<P: Ports> Primary<P> {
             && self.comparison.payoff.admit(now)
         {
             if link.protocol() < PROTOCOL_COMPARE {
-                (self.comparison).record_unmatched(Reason::PeerRelease.into(), now);
-                return Ok(());
+                return (self.comparison).record_unmatched(Reason::PeerRelease.into(), now);
             }
             let request = Follow {
                 disk_limit: self.guest.disks().epoch_limit(),
-                unread_bytes,
+                unread_bytes: next.unread_bytes,
             };
             link.encoder().follow(generation, epoch, &request);
             self.comparison.run = Some(Run {
@@ -178,7 +189,6 @@ impl<P: Ports> Primary<P> {
             });
             self.flush_link(engine);
         }
-        Ok(())
     }
 
     /// Sends new candidates, or ends the run.

@@ -154,7 +154,11 @@ impl<P: Ports> Primary<P> {
             self.deliver_inputs(engine)?;
         }
         if self.wants_checkpoint(engine) {
-            self.checkpoint_and_follow(engine)?;
+            let next_run = self.end_comparison(engine);
+            self.checkpoint(engine)?;
+            if let Some(next_run) = next_run {
+                self.follow(engine, next_run);
+            }
         }
         // Lift the throttle if the initial sync ended in this iteration.
         self.apply_throttle(engine)?;
