@@ -226,13 +226,14 @@ impl<P: Ports> Primary<P> {
         };
         match Solo::peer_outdated(proof, generation) {
             Ok(permit) => {
-                self.lose_link(engine, &LinkError::Gone);
+                self.close_link(engine, Some(&LinkError::Gone));
                 self.peer.clear_outdated();
                 self.peer.forget_replica();
                 self.generation = generation;
                 self.note_generation();
                 self.output.continue_from(0);
                 self.switch_to_solo(engine, permit);
+                self.finish_shutdown_if_solo(engine);
                 self.publish_status(engine);
                 reply.ok(OkBody::Empty);
             }

@@ -163,13 +163,13 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Asks the secondary to run the follower from the checkpoint just taken.
-    pub(super) fn follow(&mut self, engine: &mut Engine<P>, next: NextRun) {
+    pub(super) fn follow(&mut self, engine: &Engine<P>, next: NextRun) {
         let (generation, epoch) = (self.generation, next.epoch);
         let now = engine.now();
         // The guest can postpone a checkpoint.
         if self.output.next_epoch() > epoch
             && self.may_compare(engine)
-            && let Some(link) = self.peer.link_mut()
+            && let Some(link) = self.peer.sender()
             && self.comparison.payoff.admit(now)
         {
             if link.protocol() < PROTOCOL_COMPARE {
@@ -187,12 +187,12 @@ impl<P: Ports> Primary<P> {
                 has_matched: false,
                 next_heartbeat: now + engine.spec.epoch_bounds().age,
             });
-            self.flush_link(engine);
+            self.flush_link();
         }
     }
 
     /// Sends new candidates, or ends the run.
-    pub(super) fn advance_comparison(&mut self, engine: &mut Engine<P>) {
+    pub(super) fn advance_comparison(&mut self, engine: &Engine<P>) {
         if self.comparison.run.is_none() && self.comparison.checkpoint_began.is_none() {
             return;
         }
@@ -211,7 +211,7 @@ impl<P: Ports> Primary<P> {
         run.is_over |= !may_compare;
         if now >= run.next_heartbeat {
             run.next_heartbeat = now + engine.spec.epoch_bounds().age;
-            if let Some(link) = self.peer.link_mut() {
+            if let Some(link) = self.peer.sender() {
                 link.send_heartbeat_now(0, 0);
             }
         }
@@ -228,8 +228,8 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    fn offer_candidates(&mut self, engine: &mut Engine<P>, now: Instant) -> Result<(), Reason> {
-        let (Some(run), Some(link)) = (&mut self.comparison.run, self.peer.link_mut()) else {
+    fn offer_candidates(&mut self, engine: &Engine<P>, now: Instant) -> Result<(), Reason> {
+        let (Some(run), Some(link)) = (&mut self.comparison.run, self.peer.sender()) else {
             return Ok(());
         };
         let packets = self.output.buffer().open();
@@ -254,14 +254,14 @@ impl<P: Ports> Primary<P> {
             (link.encoder()).packet(ControlKind::Candidate, generation, epoch, packet);
             run.offered.push_back(now);
         }
-        self.flush_link(engine);
+        self.flush_link();
         Ok(())
     }
 
     /// Sends the inbound packet just received to the follower. Returns false if no follower runs.
     pub(super) fn forward_to_follower(&mut self, engine: &Engine<P>, length: usize) -> bool {
         let run = self.comparison.run.as_ref().filter(|run| !run.is_over);
-        let (Some(run), Some(link)) = (run, self.peer.link_mut()) else {
+        let (Some(run), Some(link)) = (run, self.peer.sender()) else {
             return false;
         };
         if link.outgoing.pending_bytes() > COMPARE_BACKLOG_MAX_BYTES {

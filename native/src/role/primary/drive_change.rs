@@ -159,7 +159,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Advances the drive change in progress.
-    pub(super) fn advance_drive_change(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
+    pub(super) fn advance_drive_change(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
         let Some(mut pending) = self.drive_changes.pending.take() else {
             return Ok(());
         };
@@ -172,7 +172,7 @@ impl<P: Ports> Primary<P> {
             tracing::warn!(reason, "cancelled the drive change");
             self.guest.cancel_change();
             if pending.session.is_protected && pending.session.connections == engine.connections() {
-                self.send_drive_frame(engine, ControlKind::DriveChangeCancel, &[]);
+                self.send_drive_frame(ControlKind::DriveChangeCancel, &[]);
             }
             pending.reply.error(ErrorCode::DiskUnavailable, reason);
         } else if let Stage::Committed { epoch } = pending.stage
@@ -192,7 +192,7 @@ impl<P: Ports> Primary<P> {
     /// Advances the stages before `Committed`. The inner error cancels the change.
     fn prepare_and_apply(
         &mut self,
-        engine: &mut Engine<P>,
+        engine: &Engine<P>,
         pending: &mut Pending,
     ) -> Result<Result<(), String>, Fatal> {
         let (now, resource) = (engine.now(), &engine.spec.resource);
@@ -219,7 +219,7 @@ impl<P: Ports> Primary<P> {
 
     fn prepare_drive_change(
         &mut self,
-        engine: &mut Engine<P>,
+        engine: &Engine<P>,
         pending: &mut Pending,
     ) -> Result<(), String> {
         let (node, outcome) = match pending.stage {
@@ -239,7 +239,7 @@ impl<P: Ports> Primary<P> {
             Stage::Checking if pending.session.is_protected => {
                 let request =
                     serde_json::to_vec(&pending.change).map_err(|error| error.to_string())?;
-                self.send_drive_frame(engine, ControlKind::DriveChange, &request);
+                self.send_drive_frame(ControlKind::DriveChange, &request);
                 Stage::AwaitingPeer
             }
             Stage::Checking | Stage::AwaitingPeer => {
@@ -256,7 +256,7 @@ impl<P: Ports> Primary<P> {
 
     fn apply_drive_change(
         &mut self,
-        engine: &mut Engine<P>,
+        engine: &Engine<P>,
         pending: &mut Pending,
         until: Instant,
     ) -> Result<Result<(), String>, Fatal> {
@@ -298,16 +298,16 @@ impl<P: Ports> Primary<P> {
         tracing::info!(?change, "changed a drive");
         let epoch = self.output.next_epoch();
         pending.stage = Stage::Committed { epoch };
-        self.send_drive_frame(engine, ControlKind::DriveChangeCommit, &[]);
+        self.send_drive_frame(ControlKind::DriveChangeCommit, &[]);
         Ok(Ok(()))
     }
 
-    fn send_drive_frame(&mut self, engine: &mut Engine<P>, kind: ControlKind, payload: &[u8]) {
-        if let Some(link) = self.peer.link_mut() {
+    fn send_drive_frame(&mut self, kind: ControlKind, payload: &[u8]) {
+        if let Some(link) = self.peer.sender() {
             let number = self.drive_changes.number;
             link.encoder()
                 .control(kind, self.generation, number, payload);
         }
-        self.flush_link(engine);
+        self.flush_link();
     }
 }

@@ -95,17 +95,16 @@ impl<P: Runtime> Primary<P> {
 impl<P: Ports> Primary<P> {
     /// The earliest time at which the event loop has work without an event.
     pub(crate) fn next_deadline(&self, now: Instant) -> Instant {
+        if self.peer.has_failed() {
+            return now;
+        }
         let mut deadline = now + HEARTBEAT;
         if let Some(due) = self.ingress.next_poll(now) {
             deadline = deadline.min(due);
         }
-        let is_link_free = self
-            .peer
-            .link()
-            .is_some_and(|link| link.outgoing.is_empty());
         if !self.output.is_writing_back()
             && !self.guest.disks().are_failing()
-            && is_link_free
+            && self.peer.is_idle()
             && let Some(next) =
                 (self.initial_sync.as_ref()).and_then(|initial_sync| initial_sync.next(now))
             && !self.guest.delays_save()

@@ -80,7 +80,7 @@ impl<P: Ports> Primary<P> {
     pub(super) fn finish_scan(&mut self, engine: &Engine<P>) {
         self.observe_activity(engine);
         if self.idle.polled(engine.now())
-            && let Some(link) = self.peer.link_mut()
+            && let Some(link) = self.peer.sender()
         {
             link.send_heartbeat_now(0, 0);
         }

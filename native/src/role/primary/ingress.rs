@@ -60,7 +60,7 @@ impl<P: Ports> Primary<P> {
     ///
     /// Mirroring is best effort and outside any epoch, because senders retransmit packets lost in a failover. It lets
     /// the promoted guest reply without waiting for their exponential back-off.
-    pub(super) fn deliver_inputs(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
+    pub(super) fn deliver_inputs(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
         for _ in 0..PACKETS_PER_TURN {
             if !self.ingress.has_room_for_inputs(&self.guest, engine.now()) {
                 break;
@@ -85,7 +85,7 @@ impl<P: Ports> Primary<P> {
                 }
             }
         }
-        self.flush_link(engine);
+        self.flush_link();
         Ok(())
     }
 
@@ -93,7 +93,7 @@ impl<P: Ports> Primary<P> {
     /// starving checkpoints. It does not apply after a switchover, when there are no more checkpoints.
     pub(super) fn mirror(&mut self, length: usize) {
         let wanted = matches!(self.output.mode(), Mode::Replicated) && self.initial_sync.is_none();
-        if let Some(link) = self.peer.link_mut()
+        if let Some(link) = self.peer.sender()
             && wanted
             && length <= MIRRORED_PACKET_MAX_BYTES
             && (self.ingress.mirrored + length <= MIRRORED_INPUTS_MAX_BYTES

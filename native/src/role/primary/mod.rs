@@ -16,6 +16,7 @@ mod disk_health;
 mod drive_change;
 mod epoch;
 mod event_loop;
+mod failure;
 mod idle;
 mod ingress;
 mod initial_sync;
@@ -33,6 +34,7 @@ use self::compare::Comparison;
 use self::disk_health::DiskHealth;
 use self::drive_change::DriveChanges;
 use self::epoch::{Capture, Mode, OutputCommit, PauseTimer};
+use self::failure::Failure;
 use self::idle::IdleDetector;
 use self::ingress::Ingress;
 use self::initial_sync::InitialSync;
@@ -109,13 +111,14 @@ impl<P: Ports> Primary<P> {
             return Ok(self.forward(engine, ready));
         }
         engine.egress.set_active(true);
-        if ready.link {
+        if ready.link || self.peer.has_failed() {
             self.serve_link(engine);
         }
         self.poll_write_back(engine)?;
-        self.check_test_restore(engine);
+        let outcome = self.check_test_restore(engine);
+        self.settle(engine, outcome)?;
         // Check the timeouts after reading the link, so that a queued ack does not count as overdue.
-        self.maintain_link(engine);
+        self.maintain_link(engine)?;
         self.send_changes();
         if ready.guest {
             self.read_outputs(engine)?;
@@ -132,6 +135,7 @@ impl<P: Ports> Primary<P> {
         self.handle_events(engine);
         self.handle_crash(engine)?;
         self.reset_if_due(engine)?;
+        self.finish_shutdown_if_solo(engine);
         self.restart_if_due(engine)?;
         if ready.commands
             && let Some(next) = self.dispatch(engine)?
@@ -143,11 +147,13 @@ impl<P: Ports> Primary<P> {
         }
         self.advance_drive_change(engine)?;
         self.enforce_sync_commit(engine)?;
-        self.enforce_epoch_limit(engine)?;
+        let outcome = self.enforce_epoch_limit(engine);
+        self.settle(engine, outcome)?;
         self.enforce_buffer_limit(engine)?;
         self.enforce_freeze_timeout(engine)?;
         self.apply_throttle(engine)?;
-        self.advance_initial_sync(engine)?;
+        let outcome = self.advance_initial_sync(engine);
+        self.settle(engine, outcome)?;
         self.advance_comparison(engine);
         if self.wants_checkpoint(engine) {
             // Mirror the queued inbound packets now. Otherwise they would wait for the end of the pause.
@@ -155,7 +161,8 @@ impl<P: Ports> Primary<P> {
         }
         if self.wants_checkpoint(engine) {
             let next_run = self.end_comparison(engine);
-            self.checkpoint(engine)?;
+            let outcome = self.checkpoint(engine);
+            self.settle(engine, outcome)?;
             if let Some(next_run) = next_run {
                 self.follow(engine, next_run);
             }
@@ -167,7 +174,10 @@ impl<P: Ports> Primary<P> {
             !matches!(self.output.mode(), Mode::Solo(_)) || self.output.buffer().packets() == 0,
             "the output buffer must be empty in solo mode"
         );
-        if let Some(next) = self.advance_demotion(engine)? {
+        // The end of the link can change the outcome of a demotion, so the next iteration handles that first.
+        if !self.peer.has_failed()
+            && let Some(next) = self.advance_demotion(engine)?
+        {
             return Ok(Some(next));
         }
         let now = engine.now();
@@ -192,7 +202,7 @@ impl<P: Ports> Primary<P> {
     fn handle_events(&mut self, engine: &mut Engine<P>) {
         while let Some(event) = self.guest.next_event() {
             match event {
-                GuestEvent::PoweredOff => self.note_power_off(engine),
+                GuestEvent::PoweredOff => self.note_power_off(),
                 GuestEvent::Stopped(at) => self.pause_timer.note_stopped(at),
                 GuestEvent::Resumed(at) => {
                     if let Some((pause, stopwatch)) = self.pause_timer.finish(at) {

@@ -2,11 +2,11 @@
 
 use std::ops::ControlFlow;
 
-use super::{Engine, Fatal, Ports, Primary};
+use super::{Engine, Failure, Fatal, Ports, Primary};
 use crate::clock::Clock;
 use crate::fault::{Fault, is_injected};
 use crate::guest::dirty::Purpose;
-use crate::guest::{GuestError, Memory, Network};
+use crate::guest::{Memory, Network};
 use crate::limits::{NET_SOCKET_BYTES, PACKETS_PER_TURN};
 
 impl<P: Ports> Primary<P> {
@@ -71,7 +71,7 @@ impl<P: Ports> Primary<P> {
         &mut self,
         engine: &mut Engine<P>,
         purpose: Purpose,
-    ) -> Result<Result<bool, GuestError>, Fatal> {
+    ) -> Result<bool, Failure> {
         let before = self.output.buffer().packets();
         let drains = !is_injected(Fault::NoDrainDuringScan);
         let runs = drains && !self.lifecycle.is_halted() && !self.pause_reasons.any();
@@ -87,7 +87,7 @@ impl<P: Ports> Primary<P> {
         let mut failed = None;
         let found = guest.scan_dirty(capture.pending_mut(), purpose, &mut |receive| {
             engine.shared_status.beat();
-            if let Some(link) = peer.link_mut() {
+            if let Some(link) = peer.sender() {
                 link.send_heartbeat(engine.clock.now());
             }
             let mut taken = 0;
@@ -112,8 +112,8 @@ impl<P: Ports> Primary<P> {
         });
         self.count_outputs(engine, before);
         match failed {
-            Some(error) => Err(Fatal::Network(error)),
-            None => Ok(found.map(|found| found.is_continue())),
+            Some(error) => Err(Fatal::Network(error).into()),
+            None => Ok(found.map_err(Failure::Tracking)?.is_continue()),
         }
     }
 

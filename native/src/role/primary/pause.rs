@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use super::{Engine, Fatal, Mode, Ports, Primary};
+use super::{Engine, Failure, Fatal, Mode, Ports, Primary};
 use crate::checkpoint::Commit;
 use crate::control::State;
 use crate::control::messages::PausedFor;
@@ -121,10 +121,10 @@ impl<P: Ports> Primary<P> {
 
     /// Measures the current epoch when a scan is due. Pauses the guest if it reaches a limit while no checkpoint can be
     /// taken.
-    pub(super) fn enforce_epoch_limit(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
+    pub(super) fn enforce_epoch_limit(&mut self, engine: &mut Engine<P>) -> Result<(), Failure> {
         self.observe_activity(engine);
         let Some(bound) = self.epoch_bound() else {
-            return self.end_epoch_pause(engine);
+            return Ok(self.end_epoch_pause(engine)?);
         };
         self.policy.scale_page_limit(match bound {
             EpochBound::Checkpoint => 1,
@@ -132,11 +132,9 @@ impl<P: Ports> Primary<P> {
         });
         let now = engine.now();
         if self.scan_due().is_some_and(|due| now >= due) {
-            match self.scan_dirty_pages(engine, Purpose::Count)? {
-                Ok(true) => self.policy.record_scan(self.capture.pending().count(), now),
-                // The output buffer limit is about to pause the guest.
-                Ok(false) => {}
-                Err(error) => return self.handle_tracking_error(engine, error),
+            // After an incomplete scan, the output buffer limit pauses the guest.
+            if self.scan_dirty_pages(engine, Purpose::Count)? {
+                self.policy.record_scan(self.capture.pending().count(), now);
             }
             self.finish_scan(engine);
         }
@@ -158,10 +156,10 @@ impl<P: Ports> Primary<P> {
                     );
                 }
                 self.pause_reasons.for_epoch = true;
-                self.pause_guest(engine)
+                Ok(self.pause_guest(engine)?)
             }
             // The link is down, and the epoch is within the limit for that case.
-            (false, true, EpochBound::Link) => self.end_epoch_pause(engine),
+            (false, true, EpochBound::Link) => Ok(self.end_epoch_pause(engine)?),
             _ => Ok(()),
         }
     }
@@ -259,6 +257,7 @@ impl<P: Ports> Primary<P> {
         self.publish_disk_health(engine);
         self.pause_guest(engine)?;
         self.handle_events(engine);
+        self.finish_shutdown_if_solo(engine);
         self.resume_guest(engine)
     }
 

@@ -63,7 +63,7 @@ impl<P: Ports> Primary<P> {
     ) -> Self {
         let mut primary = Self::new(engine, guest, kept.generation, Mode::Replicated, beginning);
         primary.peer.adopt(&engine.spec.peers, kept);
-        match primary.peer.link_mut() {
+        match primary.peer.sender() {
             // The switchover offer already confirmed that the replica is complete.
             Some(link) => link.confirmed = true,
             None => engine.publish_peer(false, None, None),
@@ -74,7 +74,7 @@ impl<P: Ports> Primary<P> {
 
     /// Takes over a guest that powered off before the failover. Its output has been released, and it never resumes.
     pub fn begin_ended(
-        engine: &Engine<P>,
+        engine: &mut Engine<P>,
         guest: P::Vm,
         permit: Solo,
         beginning: PrimaryInit,
@@ -82,6 +82,7 @@ impl<P: Ports> Primary<P> {
         let generation = permit.generation();
         let mut primary = Self::new(engine, guest, generation, Mode::Solo(permit), beginning);
         primary.lifecycle.power_off();
+        engine.publish_peer(false, None, None);
         primary.finish_shutdown(engine);
         primary
     }

@@ -25,14 +25,14 @@ impl<P: Ports> Primary<P> {
         let disks = self.guest.disks();
         let (in_flight, acked_at, progress) =
             self.output.acknowledge(engine, disks, header, written)?;
-        self.apply(engine, progress);
+        self.apply(progress);
         engine.shared_status.record_ack(acked_at);
         // Do this after the release, so that it does not delay the output.
         self.peer.record_ack(self.capture.captured.count());
         self.update_estimates(engine, &in_flight, acked_at);
         self.store_delta_bases();
         self.capture.captured.clear();
-        if let Some(link) = self.peer.link_mut()
+        if let Some(link) = self.peer.sender()
             && !link.confirmed
         {
             link.confirmed = true;
@@ -88,11 +88,10 @@ impl<P: Ports> Primary<P> {
 
     /// Rolls back the transaction in flight, if there is one. Its pages and output join the next epoch (I5).
     pub(in crate::role::primary) fn fail_in_flight(&mut self, engine: &mut Engine<P>, sent: u64) {
-        if let Some(progress) = self.output.roll_back(engine, self.guest.disks(), sent) {
+        if self.output.roll_back(engine, self.guest.disks(), sent) {
             engine.shared_status.forget_checkpoint();
             self.capture.roll_back();
             self.policy.unsealed(engine.now());
-            self.apply(engine, progress);
         }
     }
 
@@ -102,15 +101,16 @@ impl<P: Ports> Primary<P> {
         permit: Solo,
     ) {
         let progress = self.output.enter_solo(engine, self.guest.disks(), permit);
-        self.apply(engine, progress);
+        self.apply(progress);
     }
 
     fn release_if_durable(&mut self, engine: &mut Engine<P>) {
         let progress = self.output.release_if_durable(engine, self.guest.disks());
-        self.apply(engine, progress);
+        self.apply(progress);
+        self.finish_shutdown_if_solo(engine);
     }
 
-    fn apply(&mut self, engine: &mut Engine<P>, progress: Progress) {
+    fn apply(&mut self, progress: Progress) {
         if progress.released {
             self.policy.released();
         }
@@ -118,9 +118,6 @@ impl<P: Ports> Primary<P> {
             // A replica that is still being built does not have this checkpoint.
             self.lifecycle
                 .complete_checkpoint(is_final && self.initial_sync.is_none());
-        }
-        if progress.entered_solo {
-            self.finish_shutdown_if_solo(engine);
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::fault::{Fault, is_injected};
 use crate::guest::{AfterSave, Devices, GuestError, Memory, RunControl, SaveReadiness};
 use crate::link::LinkError;
 use crate::release::{Awaited, Solo};
-use crate::role::primary::{Engine, Fatal, Mode, Ports, Primary, alive};
+use crate::role::primary::{Engine, Failure, Fatal, Mode, Ports, Primary, alive};
 use crate::wire::TransactionHeader;
 
 impl<P: Ports> Primary<P> {
@@ -27,10 +27,7 @@ impl<P: Ports> Primary<P> {
             && (self.output.in_flight().is_none() || self.may_overlap())
             && !self.output.is_writing_back()
             && self.initial_sync.is_none()
-            && self
-                .peer
-                .link()
-                .is_some_and(|link| link.outgoing.is_empty())
+            && self.peer.is_idle()
             && !self.lifecycle.is_power_off_announced()
     }
 
@@ -67,14 +64,16 @@ impl<P: Ports> Primary<P> {
         &mut self,
         engine: &mut Engine<P>,
         stopping_for: Duration,
-    ) -> Result<(), Fatal> {
+    ) -> Result<(), Failure> {
         let fallback = self.output.start_buffering();
         match self.capture_and_send(engine, fallback, PreCopy::Skipped, stopping_for) {
             // Guest errors occur only before the commit frame is encoded. No complete replica exists then, even in the
             // frozen state, so this guest must survive.
-            Err(Fatal::Guest(error)) if !is_injected(Fault::KillOnFailedCheckpoint) => {
+            Err(Failure::Fatal(Fatal::Guest(error)))
+                if !is_injected(Fault::KillOnFailedCheckpoint) =>
+            {
                 self.peer.forget_replica();
-                self.fail_save(engine, error)
+                Err(Failure::Save(error))
             }
             sent => sent,
         }
@@ -84,16 +83,13 @@ impl<P: Ports> Primary<P> {
     pub(in crate::role::primary) fn checkpoint(
         &mut self,
         engine: &mut Engine<P>,
-    ) -> Result<(), Fatal> {
+    ) -> Result<(), Failure> {
         let overlaps = self.output.in_flight().is_some();
         let pre_copy = if overlaps {
             PreCopy::Skipped
         } else {
             self.pre_copy(engine)?
         };
-        if pre_copy == PreCopy::Failed {
-            return Ok(());
-        }
         let SaveReadiness::Ready(stopping_for) = self.prepare_save(engine)? else {
             if pre_copy == PreCopy::Staged {
                 self.capture.roll_back();
@@ -115,7 +111,7 @@ impl<P: Ports> Primary<P> {
             // No replica resumes this state, and a guest that was forced off must not run again.
             return Ok(SaveReadiness::Ready(Duration::ZERO));
         }
-        (self.guest).prepare_save(&mut alive(engine, self.peer.link_mut()))
+        (self.guest).prepare_save(&mut alive(engine, self.peer.sender()))
     }
 
     /// The start of a pause that has lasted for `stopping_for`, on the monotonic clock and on the wall clock.
@@ -136,7 +132,7 @@ impl<P: Ports> Primary<P> {
         fallback: Option<Solo>,
         pre_copy: PreCopy,
         stopping_for: Duration,
-    ) -> Result<(), Fatal> {
+    ) -> Result<(), Failure> {
         if self.is_leaving() {
             // This is the final checkpoint. The guest does not resume on this host.
             self.lifecycle.demote();
@@ -222,15 +218,15 @@ impl<P: Ports> Primary<P> {
                 }
                 self.send_pages(engine, rest.is_none());
                 self.encode_state()?;
-                self.flush_early(engine);
+                self.flush_early();
                 self.encode_commit(engine)?;
-                self.flush_link(engine);
+                self.flush_link();
             }
             Err(error) => {
                 // QEMU and the guest block until the device state is read.
                 self.capture.read_device_state(&mut self.guest)?;
                 self.guest.confirm_state()?;
-                self.lose_link(engine, &error);
+                return Err(Failure::Link(error));
             }
         }
         #[cfg(test)]
@@ -243,7 +239,7 @@ impl<P: Ports> Primary<P> {
 
     /// Adds the pending pages and those dirtied since the last scan to the checkpoint.
     fn collect_captured(&mut self, engine: &Engine<P>) -> Result<(), GuestError> {
-        let mut alive = alive(engine, self.peer.link_mut());
+        let mut alive = alive(engine, self.peer.sender());
         let capture = &mut self.capture;
         let collected = capture.collect_pending(&mut self.guest, &mut alive);
         capture.captured.union_with(&capture.pending);
@@ -272,34 +268,23 @@ impl<P: Ports> Primary<P> {
     /// Abandons a checkpoint whose dirty-page scan failed.
     fn abandon_capture(
         &mut self,
-        engine: &mut Engine<P>,
+        engine: &Engine<P>,
         resumes: bool,
         error: GuestError,
-    ) -> Result<(), Fatal> {
+    ) -> Result<(), Failure> {
         self.guest.end_capture()?;
         self.capture.read_device_state(&mut self.guest)?;
         self.guest.confirm_state()?;
-        self.handle_tracking_error(engine, error)?;
-        self.pause_reasons.clear_epoch_limit();
-        if resumes {
-            self.policy.resumed(engine.now());
-            return Ok(());
+        // With a complete replica, the failure is fatal.
+        if !self.peer.is_confirmed() {
+            self.pause_reasons.clear_epoch_limit();
+            if resumes {
+                self.policy.resumed(engine.now());
+            } else {
+                self.resume_guest(engine)?;
+            }
         }
-        self.resume_guest(engine)
-    }
-
-    /// Handles a dirty-tracking failure. With a complete replica it is fatal, which causes a failover. Otherwise the
-    /// guest keeps running, because it may be the only copy.
-    pub(in crate::role::primary) fn handle_tracking_error(
-        &mut self,
-        engine: &mut Engine<P>,
-        error: GuestError,
-    ) -> Result<(), Fatal> {
-        if self.peer.is_confirmed() {
-            return Err(error.into());
-        }
-        self.abort_on_tracking_error(engine, &error);
-        Ok(())
+        Err(Failure::Tracking(error))
     }
 
     /// Arms the pause measurement, which QEMU's resume event completes. Long pauses with other causes are not measured.

@@ -68,7 +68,7 @@ impl<P: Ports> Primary<P> {
     /// Encodes the staged pages for the current transaction, as deltas where the cache has a base.
     pub(super) fn encode_pages(&mut self) {
         let (staging, delta_cache) = (&self.capture.staging, &self.capture.delta_cache);
-        if let Some(link) = self.peer.link_mut() {
+        if let Some(link) = self.peer.sender() {
             link.encoder()
                 .pages(staging.body(), staging.runs(), |page| {
                     delta_cache.base(page)
@@ -78,7 +78,7 @@ impl<P: Ports> Primary<P> {
 
     /// Samples the next transaction if a codec benchmark is due.
     pub(super) fn take_sample(&mut self) {
-        if let Some(link) = self.peer.link_mut()
+        if let Some(link) = self.peer.sender()
             && self.capture.costs.chooser.codec_to_probe().is_some()
         {
             link.encoder().take_sample();
@@ -100,7 +100,7 @@ impl<P: Ports> Primary<P> {
         let ns_per_byte = self.capture.costs.ns_per_byte();
         let chooser = &mut self.capture.costs.chooser;
         chooser.link(ns_per_byte);
-        if let (Some(codec), Some(link)) = (chooser.codec_to_probe(), self.peer.link_mut()) {
+        if let (Some(codec), Some(link)) = (chooser.codec_to_probe(), self.peer.sender()) {
             let began = engine.now();
             if let Some((plain, packed)) = link.encoder().probe_codec(codec) {
                 chooser.record_probe(codec, plain, packed, since(began, engine.now()));

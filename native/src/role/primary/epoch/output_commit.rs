@@ -58,8 +58,6 @@ pub(super) struct Progress {
     pub(super) released: bool,
     /// An epoch is both durable and released. The value says whether it was the final checkpoint.
     pub(super) completed: Option<bool>,
-    /// The change to solo mode is complete.
-    pub(super) entered_solo: bool,
 }
 
 /// An acknowledged epoch whose disk writes are not yet durable.
@@ -321,7 +319,6 @@ impl OutputCommit {
             {
                 self.mode = Mode::Solo(permit);
             }
-            progress.entered_solo = true;
         }
         progress
     }
@@ -331,15 +328,17 @@ impl OutputCommit {
         record_output_delay(engine, self.sealed_since.take());
     }
 
-    /// Rolls back the transactions in flight, whose output joins the next epoch (I5). Returns `None` if there is none. A
+    /// Rolls back the transactions in flight, whose output joins the next epoch (I5). Returns false if there is none. A
     /// primary that was solo returns to solo mode if the `sent` bytes cannot include the commit frame.
     pub(super) fn roll_back<P: Ports>(
         &mut self,
         engine: &mut Engine<P>,
         disks: &impl Storage,
         sent: u64,
-    ) -> Option<Progress> {
-        let in_flight = self.in_flight.take()?;
+    ) -> bool {
+        let Some(in_flight) = self.in_flight.take() else {
+            return false;
+        };
         if let Some((_, since)) = self.overlapped.take() {
             self.sealed_since = since.or(self.sealed_since);
         }
@@ -347,10 +346,11 @@ impl OutputCommit {
         disks.unseal();
         let may_be_delivered =
             in_flight.may_be_delivered(sent) && !is_injected(Fault::SoloAlthoughSent);
-        Some(match in_flight.fallback {
-            Some(permit) if !may_be_delivered => self.enter_solo(engine, disks, permit),
-            _ => Progress::default(),
-        })
+        if let Some(permit) = in_flight.fallback.filter(|_| !may_be_delivered) {
+            // No epoch precedes a first checkpoint, so none can complete here.
+            let _ = self.enter_solo(engine, disks, permit);
+        }
+        true
     }
 
     /// Changes to solo mode. Buffered packets are released once the buffered disk writes are durable.

@@ -5,7 +5,7 @@ use super::Capture;
 use crate::fault::{Fault, is_injected};
 use crate::guest::Memory;
 use crate::guest::dirty::Purpose;
-use crate::role::primary::{Engine, Fatal, Ports, Primary};
+use crate::role::primary::{Engine, Failure, Ports, Primary};
 
 /// An epoch is large if it fills this fraction of the staging area. Copying a smaller one takes less time than QEMU's stop
 /// and save.
@@ -20,8 +20,6 @@ pub(super) enum PreCopy {
     Staged,
     /// Nothing was staged.
     Skipped,
-    /// Dirty-page tracking failed, and the link is closed.
-    Failed,
 }
 
 /// Whether copying `expected` pages before the pause is worth a second scan, which compares `compared` pages.
@@ -31,20 +29,16 @@ fn is_worthwhile(expected: usize, compared: usize, staging_pages: usize) -> bool
 
 impl<P: Ports> Primary<P> {
     /// Stages the running guest's dirty pages if the epoch is expected to be large.
-    pub(super) fn pre_copy(&mut self, engine: &mut Engine<P>) -> Result<PreCopy, Fatal> {
+    pub(super) fn pre_copy(&mut self, engine: &mut Engine<P>) -> Result<PreCopy, Failure> {
         let limit = self.capture.staging.pages();
         let expected = self.capture.last_pages.max(self.capture.pending.count());
         if self.pause_reasons.any() || !is_worthwhile(expected, self.guest.compared_pages(), limit)
         {
             return Ok(PreCopy::Skipped);
         }
-        match self.scan_dirty_pages(engine, Purpose::Capture)? {
-            Ok(true) if self.capture.pending.count() <= limit => {}
-            Ok(_) => return Ok(PreCopy::Skipped),
-            Err(error) => {
-                self.handle_tracking_error(engine, error)?;
-                return Ok(PreCopy::Failed);
-            }
+        if !self.scan_dirty_pages(engine, Purpose::Capture)? || self.capture.pending.count() > limit
+        {
+            return Ok(PreCopy::Skipped);
         }
         let capture = &mut self.capture;
         capture.captured.union_with(&capture.pending);

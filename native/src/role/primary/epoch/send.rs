@@ -23,7 +23,7 @@ impl<P: Ports> Primary<P> {
     pub(super) fn prepare_sending(&mut self, engine: &Engine<P>) {
         self.take_sample();
         let codec = self.capture.costs.chooser.codec();
-        if let Some(link) = self.peer.link_mut() {
+        if let Some(link) = self.peer.sender() {
             link.encoder().set_codec(codec);
         }
         self.reserve_parts(engine);
@@ -31,7 +31,7 @@ impl<P: Ports> Primary<P> {
 
     /// Reserves the memory needed to encode one chunk of pages with the current codec.
     pub(in crate::role::primary) fn reserve_parts(&mut self, engine: &Engine<P>) {
-        if let Some(link) = self.peer.link_mut() {
+        if let Some(link) = self.peer.sender() {
             let pages = engine.sizes.initial_sync_chunk_pages;
             link.encoder().reserve_pages(pages);
         }
@@ -74,23 +74,23 @@ impl<P: Ports> Primary<P> {
     }
 
     pub(super) fn encode_begin(&mut self, awaited: Awaited, opening: &TransactionHeader) {
-        if let Some(link) = self.peer.link_mut() {
+        if let Some(link) = self.peer.sender() {
             link.encoder()
                 .begin(awaited.generation, awaited.epoch, opening);
         }
     }
 
     /// Sends the staged pages while QEMU is resuming the guest. `all` means that none were sent during the pause.
-    pub(super) fn send_pages(&mut self, engine: &mut Engine<P>, all: bool) {
+    pub(super) fn send_pages(&mut self, engine: &Engine<P>, all: bool) {
         self.encode_pages();
-        if let Some(link) = self.peer.link_mut() {
+        if let Some(link) = self.peer.sender() {
             link.encoder().end_pages();
         }
         let began = engine.now();
         let written =
             |link: Option<&PeerLink<P>>| link.map_or(0, |link| link.outgoing.bytes_written());
         let before = written(self.peer.link());
-        self.flush_early(engine);
+        self.flush_early();
         let bytes = written(self.peer.link()).saturating_sub(before);
         self.capture
             .costs
@@ -101,16 +101,16 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Sends the queued frames before a wait for QEMU, unless they are small enough to join the next write.
-    pub(super) fn flush_early(&mut self, engine: &mut Engine<P>) {
+    pub(super) fn flush_early(&mut self) {
         let queued = (self.peer.link()).map_or(0, |link| link.outgoing.pending_bytes());
         if queued >= EARLY_WRITE_MIN_BYTES {
-            self.flush_link(engine);
+            self.flush_link();
         }
     }
 
     pub(super) fn encode_state(&mut self) -> Result<(), Fatal> {
         let state = self.capture.read_device_state(&mut self.guest)?;
-        if let Some(link) = self.peer.link_mut() {
+        if let Some(link) = self.peer.sender() {
             let mut encoder = link.encoder();
             encoder.device_state(
                 self.capture.staging.body(),
@@ -131,7 +131,7 @@ impl<P: Ports> Primary<P> {
         if !is_injected(Fault::CommitUnconfirmed) {
             self.guest.confirm_state()?;
         }
-        if let Some(link) = self.peer.link_mut() {
+        if let Some(link) = self.peer.sender() {
             link.encoder().commit();
             let end = link.outgoing.bytes_encoded();
             if let Some(bytes) = self.output.record_commit(end) {

@@ -45,9 +45,9 @@ impl ChunkCosts {
 
 impl<P: Ports> Primary<P> {
     /// Sends the staged pages as one chunk of the initial sync.
-    pub(super) fn send_chunk(&mut self, engine: &mut Engine<P>) {
+    pub(super) fn send_chunk(&mut self, engine: &Engine<P>) {
         let (Some(InitialSync { chunks, .. }), Some(link)) =
-            (&mut self.initial_sync, self.peer.link_mut())
+            (&mut self.initial_sync, self.peer.sender())
         else {
             return;
         };
@@ -61,14 +61,14 @@ impl<P: Ports> Primary<P> {
         }
         encoder.sync_pages(self.generation, self.output.acked_epoch() + 1, body, runs);
         chunks.sent = Some((link.outgoing.bytes_encoded() - before, engine.now()));
-        self.flush_link(engine);
+        self.flush_link();
         self.benchmark_codec(engine, trial);
     }
 
     /// Benchmarks a codec while the link is busy.
     fn benchmark_codec(&mut self, engine: &Engine<P>, trial: Option<Codec>) {
         if let (Some(codec), Some(initial_sync), Some(link)) =
-            (trial, &mut self.initial_sync, self.peer.link_mut())
+            (trial, &mut self.initial_sync, self.peer.sender())
         {
             let began = engine.now();
             if let Some((plain, packed)) = link.encoder().probe_codec(codec) {

@@ -9,7 +9,7 @@ use crate::guest::Devices;
 use crate::limits::{COPY_REST_BYTES, PAGE_BYTES};
 use crate::link::LinkError;
 use crate::report;
-use crate::role::primary::{Engine, Ports, Primary};
+use crate::role::primary::{Engine, Failure, Ports, Primary};
 use crate::wire::disk_copies::encode_copies;
 use crate::wire::{ControlKind, FrameKind};
 
@@ -47,23 +47,21 @@ impl InitialSync {
 
 impl<P: Ports> Primary<P> {
     /// Sends the next disk batch, if one is ready. Returns whether the caller may send RAM in this iteration.
-    pub(super) fn send_disk_batch(&mut self, engine: &mut Engine<P>) -> bool {
+    pub(super) fn send_disk_batch(&mut self, engine: &Engine<P>) -> Result<bool, Failure> {
         let disks = self.guest.disks();
         if let Some(error) = disks.unreadable() {
             let why = format!(
                 "cannot build a replica: failed to read a guest disk: {}",
                 report::chain(&error)
             );
-            self.abort_initial_sync(engine, &why);
-            return false;
+            return Err(Failure::Sync(why));
         }
-        let (Some(initial_sync), Some(link)) = (&mut self.initial_sync, self.peer.link_mut())
-        else {
-            return false;
+        let (Some(initial_sync), Some(link)) = (&mut self.initial_sync, self.peer.sender()) else {
+            return Ok(false);
         };
         let Some(disk_pending) = disks.unsent_bytes() else {
             initial_sync.awaits_disk_batch = true;
-            return false;
+            return Ok(false);
         };
         // The first checkpoint's output waits for the secondary to store everything before it, including long holes.
         let has_bulk = disk_pending > COPY_REST_BYTES;
@@ -88,8 +86,8 @@ impl<P: Ports> Primary<P> {
                 initial_sync.limit.due = now + engine.tuning.resync_time(contents.charged() as u64);
             }
             link.encoder().disk_copy(self.generation, &contents);
-            self.flush_link(engine);
-            return false;
+            self.flush_link();
+            return Ok(false);
         }
         initial_sync.awaits_disk_batch = is_bulk_phase;
         if let Some(round) = stalled_round {
@@ -111,7 +109,7 @@ impl<P: Ports> Primary<P> {
                 self.peer_name()
             ));
         }
-        !is_bulk_phase
+        Ok(!is_bulk_phase)
     }
 
     /// Sends the remaining disk data while the guest is paused, ahead of the first checkpoint.
@@ -124,7 +122,7 @@ impl<P: Ports> Primary<P> {
             let rest = self.guest.disks().rest(DISK_WAIT_REPORT_INTERVAL);
             match rest.map_err(LinkError::Copy)? {
                 Rest::Batch(contents) => {
-                    if let Some(link) = self.peer.link_mut() {
+                    if let Some(link) = self.peer.sender() {
                         link.encoder().disk_copy(self.generation, &contents);
                     }
                     self.flush_link_now(engine)?;

@@ -12,16 +12,15 @@ use self::chunks::ChunkCosts;
 use self::rate_limit::RateLimit;
 use self::test_restore::TestRestoreStage;
 use self::throttle::{Convergence, Round, THROTTLE_MAX_PERCENT, Throttle, Verdict};
-use super::{Engine, Fatal, Ports, Primary};
+use super::{Engine, Failure, Ports, Primary};
 use crate::checkpoint::Compression;
 use crate::control::messages::SyncProgress;
 use crate::disk::{ReplicaBitmap, Storage};
 use crate::fault::{Fault, is_injected};
 use crate::guest::dirty::Purpose;
-use crate::guest::{Devices, GuestError, Memory, SaveReadiness};
-use crate::limits::{PAGE_BYTES, TEST_RESTORE_BACKOFF};
+use crate::guest::{Devices, Memory, SaveReadiness};
+use crate::limits::PAGE_BYTES;
 use crate::page_set::PageSet;
-use crate::report;
 use crate::wire::CapturedRun;
 
 /// Pre-copy ends when the remaining pages fit in this fraction (1/N) of the staging area.
@@ -280,9 +279,8 @@ fn as_f64(pages: u64) -> f64 {
 
 impl<P: Ports> Primary<P> {
     /// Sends the next chunk if the link is idle. After the last round, takes the first checkpoint.
-    pub(super) fn advance_initial_sync(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
-        let (Some(initial_sync), Some(link)) = (&mut self.initial_sync, self.peer.link_mut())
-        else {
+    pub(super) fn advance_initial_sync(&mut self, engine: &mut Engine<P>) -> Result<(), Failure> {
+        let (Some(initial_sync), Some(link)) = (&mut self.initial_sync, self.peer.sender()) else {
             return Ok(());
         };
         if !link.outgoing.is_empty() || !initial_sync.is_sending() {
@@ -303,14 +301,11 @@ impl<P: Ports> Primary<P> {
         }
         if !initial_sync.is_tracked && !is_injected(Fault::CaptureUntracked) {
             // Enable tracking in steps, so that the event loop keeps handling the traffic of a large guest.
-            match self.guest.track_more() {
-                Ok(is_all) => initial_sync.is_tracked = is_all,
-                Err(error) => self.abort_on_tracking_error(engine, &error),
-            }
+            initial_sync.is_tracked = self.guest.track_more().map_err(Failure::Tracking)?;
             return Ok(());
         }
         initial_sync.chunks.drained(engine.now());
-        if !self.send_disk_batch(engine) {
+        if !self.send_disk_batch(engine)? {
             return Ok(());
         }
         let is_limited = self.limits_ram_rate(engine);
@@ -346,18 +341,12 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Scans for the pages of the next round, and decides whether there is one.
-    fn finish_round(&mut self, engine: &mut Engine<P>, is_limited: bool) -> Result<(), Fatal> {
-        match self.scan_dirty_pages(engine, Purpose::Capture)? {
-            Ok(true) => {}
+    fn finish_round(&mut self, engine: &mut Engine<P>, is_limited: bool) -> Result<(), Failure> {
+        if !self.scan_dirty_pages(engine, Purpose::Capture)? {
             // The output buffer is nearly full. The next iteration pauses the guest.
-            Ok(false) => return Ok(()),
-            Err(error) => {
-                self.abort_on_tracking_error(engine, &error);
-                return Ok(());
-            }
+            return Ok(());
         }
-        let (Some(initial_sync), Some(link)) = (&mut self.initial_sync, self.peer.link_mut())
-        else {
+        let (Some(initial_sync), Some(link)) = (&mut self.initial_sync, self.peer.sender()) else {
             return Ok(());
         };
         let disk_pending = usize::try_from(initial_sync.disk_pending).unwrap_or(usize::MAX);
@@ -376,7 +365,7 @@ impl<P: Ports> Primary<P> {
                     self.stop_and_copy(engine, left, stopping_for)
                 }
                 Ok(SaveReadiness::Postponed) => Ok(()),
-                Err(error) => self.fail_save(engine, error),
+                Err(error) => Err(Failure::Save(error)),
             },
             Verdict::Abort => {
                 let why = format!(
@@ -384,8 +373,7 @@ impl<P: Ports> Primary<P> {
                     self.peer_name(),
                     100 - THROTTLE_MAX_PERCENT
                 );
-                self.abort_initial_sync(engine, &why);
-                Ok(())
+                Err(Failure::Sync(why))
             }
         }
     }
@@ -396,7 +384,7 @@ impl<P: Ports> Primary<P> {
         engine: &mut Engine<P>,
         left: usize,
         stopping_for: Duration,
-    ) -> Result<(), Fatal> {
+    ) -> Result<(), Failure> {
         let is_tested = |sync: &mut InitialSync| sync.test_restore != TestRestoreStage::NotStarted;
         let Some(initial_sync) = self.initial_sync.take_if(is_tested) else {
             return self.begin_test_restore(engine, stopping_for);
@@ -411,31 +399,5 @@ impl<P: Ports> Primary<P> {
         self.capture
             .set_link_rate(initial_sync.chunks.ns_per_byte());
         self.first_checkpoint(engine, stopping_for)
-    }
-
-    /// Aborts the initial sync after a dirty-tracking failure. The guest keeps running, because it may be the only
-    /// copy.
-    pub(super) fn abort_on_tracking_error(&mut self, engine: &mut Engine<P>, error: &GuestError) {
-        // The set of pending pages is unknown, so the replica cannot be reused.
-        self.peer.forget_replica();
-        let why = format!(
-            "cannot build a replica: dirty-page tracking failed: {}",
-            report::chain(error)
-        );
-        self.abort_initial_sync(engine, &why);
-    }
-
-    /// Aborts the initial sync and backs off before reconnecting. The guest keeps running.
-    fn abort_initial_sync(&mut self, engine: &mut Engine<P>, why: &str) {
-        let message = format!("{why} (retrying in {} s)", TEST_RESTORE_BACKOFF.as_secs());
-        self.drop_link(engine);
-        engine.report_error(message);
-        let is_solo = self.may_dial_others();
-        self.peer.back_off(
-            engine.now() + TEST_RESTORE_BACKOFF,
-            &engine.spec.peers,
-            is_solo,
-        );
-        self.publish_status(engine);
     }
 }

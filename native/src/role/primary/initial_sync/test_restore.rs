@@ -9,12 +9,11 @@
 use std::time::{Duration, Instant};
 
 use crate::checkpoint::{Part, Stopwatch};
-use crate::guest::{AfterSave, Devices, GuestError, TestRestore};
+use crate::guest::{AfterSave, Devices, TestRestore};
 use crate::limits::TEST_RESTORE_TIMEOUT;
 use crate::link::LinkError;
-use crate::report;
 use crate::role::primary::epoch::pages_in;
-use crate::role::primary::{Engine, Fatal, Ports, Primary, alive};
+use crate::role::primary::{Engine, Failure, Mode, Ports, Primary, alive};
 use crate::wire::{ControlKind, FrameKind, Header, TrialResult, limits::MAX_HELLO};
 
 /// Progress of the test restore.
@@ -45,7 +44,7 @@ impl<P: Ports> Primary<P> {
         &mut self,
         engine: &mut Engine<P>,
         stopping_for: Duration,
-    ) -> Result<(), Fatal> {
+    ) -> Result<(), Failure> {
         let resumes = !self.lifecycle.is_halted() && !self.pause_reasons.any();
         self.reserve_parts(engine);
         let (asked_at, paused_at) = Self::pause_start(engine, stopping_for);
@@ -55,7 +54,7 @@ impl<P: Ports> Primary<P> {
         } else {
             AfterSave::StayPaused
         }) {
-            return self.fail_save(engine, error);
+            return Err(Failure::Save(error));
         }
         let saved_at = engine.now();
         self.policy.interrupted(saved_at);
@@ -64,7 +63,10 @@ impl<P: Ports> Primary<P> {
             .record_stop(&mut stopwatch, (asked_at, paused_at), saved_at);
         self.drain_outputs(engine)?;
         stopwatch.lap(Part::Drain, engine.now());
-        let sent = self.capture_for_test_restore(engine, &mut stopwatch);
+        // A guest that has just powered off and buffers no output needs no replica.
+        let has_ended =
+            self.lifecycle.is_powered_off() && matches!(self.output.mode(), Mode::Solo(_));
+        let staged = (!has_ended).then(|| self.capture_for_test_restore(engine, &mut stopwatch));
         stopwatch.lap(Part::Copy, engine.now());
         let held = self.guest.end_capture();
         if resumes {
@@ -72,27 +74,21 @@ impl<P: Ports> Primary<P> {
         }
         self.time_pause(paused_at, stopwatch);
         if let Err(error) = held {
-            return self.fail_save(engine, error);
+            return Err(Failure::Save(error));
         }
         // Read the device state even after an error, because QEMU blocks until it is read.
         let saved = (self.capture.read_device_state(&mut self.guest))
             .and_then(|state| self.guest.confirm_state().map(|()| state));
         let state = match saved {
             Ok(state) => state,
-            Err(error) => return self.fail_save(engine, error),
+            Err(error) => return Err(Failure::Save(error)),
         };
-        match sent {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => self.lose_link(engine, &error),
-            Err(error) => {
-                self.abort_on_tracking_error(engine, &error);
-                return Ok(());
-            }
+        if staged.transpose()?.is_none() {
+            return Ok(());
         }
         let (generation, epoch) = (self.generation, self.output.acked_epoch() + 1);
         self.encode_for_test_restore();
-        // Both are `None` if the guest has just powered off.
-        if let (Some(link), Some(initial_sync)) = (self.peer.link_mut(), &mut self.initial_sync) {
+        if let (Some(link), Some(initial_sync)) = (self.peer.sender(), &mut self.initial_sync) {
             let mut encoder = link.encoder();
             for piece in self.capture.staging().body()[state].chunks(MAX_HELLO) {
                 encoder.control(ControlKind::TrialState, generation, epoch, piece);
@@ -104,27 +100,8 @@ impl<P: Ports> Primary<P> {
             let test = P::TestRestore::NAME;
             tracing::info!(generation, "requested a {test} on the secondary");
         }
-        self.flush_link(engine);
+        self.flush_link();
         Ok(())
-    }
-
-    /// Handles a failure to save the device state. If QEMU recovers, only the initial sync is aborted, because the
-    /// guest may be the only copy.
-    pub(in crate::role::primary) fn fail_save(
-        &mut self,
-        engine: &mut Engine<P>,
-        error: GuestError,
-    ) -> Result<(), Fatal> {
-        if self.guest.abort_save().is_err() {
-            return Err(error.into());
-        }
-        self.handle_events(engine);
-        let why = format!(
-            "cannot build a replica: failed to save the guest state: {}",
-            report::chain(&error)
-        );
-        self.abort_initial_sync(engine, &why);
-        self.resume_guest(engine)
     }
 
     /// Stages the paused guest's pending pages. Pages that do not fit are sent in small chunks first.
@@ -132,12 +109,12 @@ impl<P: Ports> Primary<P> {
         &mut self,
         engine: &Engine<P>,
         stopwatch: &mut Stopwatch,
-    ) -> Result<Result<(), LinkError>, GuestError> {
+    ) -> Result<(), Failure> {
         let found = self
             .capture
-            .collect_pending(&mut self.guest, &mut alive(engine, self.peer.link_mut()));
+            .collect_pending(&mut self.guest, &mut alive(engine, self.peer.sender()));
         stopwatch.lap(Part::Scan, engine.now());
-        found?;
+        found.map_err(Failure::Tracking)?;
         let (limit, chunk) = (
             self.capture.staging().pages(),
             engine.sizes.initial_sync_chunk_pages,
@@ -160,12 +137,12 @@ impl<P: Ports> Primary<P> {
             self.capture.stage_pending(&mut self.guest, from, limit);
         }
         self.capture.mark_all_sent();
-        Ok(sent)
+        sent.map_err(Failure::Link)
     }
 
     /// Encodes the staged pages if the initial sync is still active.
     fn encode_for_test_restore(&mut self) {
-        if let (Some(link), Some(initial_sync)) = (self.peer.link_mut(), &mut self.initial_sync) {
+        if let (Some(link), Some(initial_sync)) = (self.peer.sender(), &mut self.initial_sync) {
             let (body, runs) = (self.capture.staging().body(), self.capture.staging().runs());
             initial_sync.note_sent(runs);
             link.encoder()
@@ -201,8 +178,11 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// Aborts the initial sync if the test restore has failed or timed out.
-    pub(in crate::role::primary) fn check_test_restore(&mut self, engine: &mut Engine<P>) {
+    /// Fails if the test restore has failed or timed out.
+    pub(in crate::role::primary) fn check_test_restore(
+        &mut self,
+        engine: &Engine<P>,
+    ) -> Result<(), Failure> {
         let stage = self
             .initial_sync
             .as_ref()
@@ -213,10 +193,10 @@ impl<P: Ports> Primary<P> {
             (None, Some(waited)) => {
                 format!("the test restore timed out after {} s", waited.as_secs())
             }
-            (None, None) => return,
+            (None, None) => return Ok(()),
         };
         let message = format!("{} cannot host a replica: {why}", self.peer_name());
-        self.abort_initial_sync(engine, &message);
+        Err(Failure::Sync(message))
     }
 }
 

@@ -82,7 +82,7 @@ impl<P: Ports> Primary<P> {
         self.guest.pause()?;
         self.pause_timer.cancel();
         match action {
-            CrashAction::Destroy => self.guest_ended(engine),
+            CrashAction::Destroy => self.lifecycle.power_off(),
             CrashAction::Restart => {
                 self.lifecycle.clear_crash();
                 self.guest.reset()?;

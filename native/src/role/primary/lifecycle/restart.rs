@@ -62,13 +62,13 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Handles a power-off. The event may be read during a checkpoint, so the reset runs in a separate step.
-    pub(in crate::role::primary) fn note_power_off(&mut self, engine: &mut Engine<P>) {
+    pub(in crate::role::primary) fn note_power_off(&mut self) {
         if self.lifecycle.is_rebooting() && self.why_no_restart().is_none() {
             self.lifecycle.schedule_reset();
         } else {
             tracing::info!(generation = self.generation, "the guest powered itself off");
             self.lifecycle.cancel_reboot();
-            self.guest_ended(engine);
+            self.lifecycle.power_off();
         }
     }
 
@@ -86,6 +86,7 @@ impl<P: Ports> Primary<P> {
         self.lifecycle.complete_reset();
         self.guest.reset()?;
         self.resume_guest(engine)?;
+        self.finish_shutdown_if_solo(engine);
         self.publish_status(engine);
         Ok(())
     }
@@ -98,12 +99,12 @@ impl<P: Ports> Primary<P> {
         // Heartbeats cannot overtake queued data, and the secondary would time out without them.
         if !self.guest.needs_restart()
             || self.lifecycle.is_halted()
-            || (self.peer.link()).is_some_and(|link| !link.outgoing.is_empty())
+            || (self.peer.link().is_some() && !self.peer.is_idle())
         {
             return Ok(());
         }
         self.drain_outputs(engine)?;
-        (self.guest).restart(&mut alive(engine, self.peer.link_mut()))?;
+        (self.guest).restart(&mut alive(engine, self.peer.sender()))?;
         self.guest.start_vnc();
         engine.publish_guest(&self.guest);
         Ok(())

@@ -78,20 +78,15 @@ impl<P: Ports> Primary<P> {
                 generation = self.generation,
                 "forcing the guest off at the supervisor's request"
             );
-            self.guest_ended(engine);
+            self.lifecycle.power_off();
         }
+        self.finish_shutdown_if_solo(engine);
         reply.ok(OkBody::Empty);
         Ok(())
     }
 
-    /// Handles a power-off, which ends the generation.
-    pub(super) fn guest_ended(&mut self, engine: &mut Engine<P>) {
-        self.lifecycle.power_off();
-        // With a replica, the final output needs one more checkpoint. The secondary is notified after that.
-        self.finish_shutdown_if_solo(engine);
-    }
-
-    /// Completes the shutdown if the guest has powered off and has no replica.
+    /// Completes the shutdown if the guest has powered off and has no replica. With a replica, the final output needs one more
+    /// checkpoint. The secondary is notified after that.
     pub(in crate::role::primary) fn finish_shutdown_if_solo(&mut self, engine: &mut Engine<P>) {
         if self.lifecycle.is_powered_off() && matches!(self.output.mode(), Mode::Solo(_)) {
             // Drain the socket now, because `Mode::Ended` drops all output.
@@ -105,9 +100,9 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    pub(in crate::role::primary) fn finish_shutdown(&mut self, engine: &Engine<P>) {
+    pub(in crate::role::primary) fn finish_shutdown(&mut self, engine: &mut Engine<P>) {
         self.output.end();
-        self.close_link(engine);
+        self.close_link(engine, None);
         self.publish_status(engine);
         engine.events.send(Event::GuestEnded {
             generation: self.generation,
@@ -123,7 +118,7 @@ impl<P: Ports> Primary<P> {
     pub(in crate::role::primary) fn announce_power_off(&mut self) {
         if self.is_over()
             && self.is_ready_for_checkpoint()
-            && let Some(link) = self.peer.link_mut()
+            && let Some(link) = self.peer.sender()
         {
             link.encoder().control(
                 ControlKind::End,
@@ -137,7 +132,7 @@ impl<P: Ports> Primary<P> {
 
     pub(in crate::role::primary) fn handle_end_ack(
         &mut self,
-        engine: &Engine<P>,
+        engine: &mut Engine<P>,
         header: &Header,
     ) -> Result<(), LinkError> {
         if !self.lifecycle.is_power_off_announced() || header.generation != self.generation {

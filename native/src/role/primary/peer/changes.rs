@@ -26,7 +26,7 @@ impl<P: Ports> Primary<P> {
             }
             Vec::new()
         });
-        if let Some(link) = self.peer.link_mut() {
+        if let Some(link) = self.peer.sender() {
             for payload in payloads {
                 link.encoder().disk_changes(self.generation, &payload);
             }

@@ -9,19 +9,22 @@ use crate::control::Event;
 use crate::disk::DiskReplicas;
 use crate::fault::{Fault, is_injected};
 use crate::guest::{Devices, Memory, Network};
-use crate::limits::PEER_QUIET;
+use crate::limits::{PEER_QUIET, TEST_RESTORE_BACKOFF};
 use crate::link::LinkError;
 use crate::release::PeerOutdated;
 use crate::report;
 use crate::role::primary::initial_sync::InitialSync;
-use crate::role::primary::{Engine, Mode, PeerLink, Ports, Primary};
+use crate::role::primary::{Engine, Failure, Fatal, Mode, PeerLink, Ports, Primary};
 use crate::wire::compare::{decode_count, decode_unmatched};
 use crate::wire::disk_copies::decode_marks;
 use crate::wire::{ControlKind, FrameKind, TrialResult, Welcome};
 
 impl<P: Ports> Primary<P> {
     /// Sends heartbeats, enforces the timeouts, and dials if a new link is needed.
-    pub(in crate::role::primary) fn maintain_link(&mut self, engine: &mut Engine<P>) {
+    pub(in crate::role::primary) fn maintain_link(
+        &mut self,
+        engine: &mut Engine<P>,
+    ) -> Result<(), Fatal> {
         if let Some(link) = &mut self.peer.link {
             let now = engine.now();
             let stalled = link.stalled(now);
@@ -52,11 +55,13 @@ impl<P: Ports> Primary<P> {
                 (None, None) => Ok(()),
             };
             if let Err(error) = kept {
-                self.lose_link(engine, &error);
+                self.close_link(engine, Some(&error));
             }
         }
-        self.take_dial_result(engine);
+        let outcome = self.take_dial_result(engine);
+        self.settle(engine, outcome)?;
         self.dial_if_due(engine);
+        Ok(())
     }
 
     /// Returns the time waited if the ack has timed out.
@@ -108,7 +113,7 @@ impl<P: Ports> Primary<P> {
         engine: &mut Engine<P>,
         link: PeerLink<P>,
         welcome: &Welcome,
-    ) {
+    ) -> Result<(), Failure> {
         self.peer.reconnect.connected();
         self.peer.kernel.clone_from(&welcome.kernel);
         self.peer.dial_errors = DialErrors::default();
@@ -136,11 +141,12 @@ impl<P: Ports> Primary<P> {
                 && welcome.replica.is_none()
                 && !is_injected(Fault::SyncPoweredOffGuest) =>
             {
-                return self.finish_shutdown(engine);
+                self.finish_shutdown(engine);
             }
-            None => self.begin_initial_sync(engine, welcome),
+            None => self.begin_initial_sync(engine, welcome)?,
         }
         self.publish_status(engine);
+        Ok(())
     }
 
     /// Returns the secondary's last epoch if replication can continue from it without an initial sync.
@@ -157,10 +163,8 @@ impl<P: Ports> Primary<P> {
         (ours && (acked..=acked + 2).contains(&replica.epoch)).then_some(replica.epoch)
     }
 
-    fn begin_initial_sync(&mut self, engine: &mut Engine<P>, welcome: &Welcome) {
-        if let Err(error) = self.guest.track() {
-            return self.abort_on_tracking_error(engine, &error);
-        }
+    fn begin_initial_sync(&mut self, engine: &Engine<P>, welcome: &Welcome) -> Result<(), Failure> {
+        self.guest.track().map_err(Failure::Tracking)?;
         tracing::info!(
             node = welcome.node,
             generation = self.generation,
@@ -188,17 +192,14 @@ impl<P: Ports> Primary<P> {
                 &[],
             );
         }
-        self.flush_link(engine);
+        self.flush_link();
+        Ok(())
     }
 
-    /// Writes queued data without blocking.
-    pub(in crate::role::primary) fn flush_link(&mut self, engine: &mut Engine<P>) {
-        let Some(link) = &mut self.peer.link else {
-            return;
-        };
-        if let Err(error) = link.flush(self.capture.staging().body()) {
-            // Read before closing. The secondary may have sent an outdate notice, which permits solo mode.
-            self.read_link(engine, Err(error));
+    /// Writes queued data without blocking. Only records an error, so that the link never ends in the middle of an operation.
+    pub(in crate::role::primary) fn flush_link(&mut self) {
+        if let Some(link) = self.peer.sender() {
+            self.peer.failure = link.flush(self.capture.staging().body()).err();
         }
     }
 
@@ -222,17 +223,11 @@ impl<P: Ports> Primary<P> {
         )
     }
 
-    /// Performs non-blocking I/O on the link.
+    /// Performs non-blocking I/O on the link, and handles the received frames. Closes the link if it has failed.
     pub(in crate::role::primary) fn serve_link(&mut self, engine: &mut Engine<P>) {
-        let Some(link) = &mut self.peer.link else {
-            return;
-        };
-        let flushed = link.flush(self.capture.staging().body());
-        self.read_link(engine, flushed.map(|_| ()));
-    }
-
-    /// Handles the received frames. Closes the link if reading fails or `written` is an error.
-    fn read_link(&mut self, engine: &mut Engine<P>, written: Result<(), LinkError>) {
+        self.flush_link();
+        let written = self.peer.failure.take().map_or(Ok(()), Err);
+        // Read even after a failed write. The secondary may have sent an outdate notice, which permits solo mode.
         let filled = match &mut self.peer.link {
             Some(link) => link.fill(),
             None => return,
@@ -245,8 +240,12 @@ impl<P: Ports> Primary<P> {
                 Err(error) => break Err(error),
             }
         };
-        if let Err(error) = taken.and(written).and(filled.map(|_| ())) {
-            self.lose_link(engine, &error);
+        if let Err(error) = taken.and(written).and(filled) {
+            self.close_link(engine, Some(&error));
+            if let (Mode::Replicated, Some(proof)) = (self.output.mode(), self.peer.outdated) {
+                let generation = proof.generation();
+                engine.events.send(Event::PeerOutdated { generation });
+            }
         }
     }
 
@@ -274,7 +273,10 @@ impl<P: Ports> Primary<P> {
             }
             FrameKind::HandoverAck => self.handle_handover_ack(&header)?,
             FrameKind::EndAck => self.handle_end_ack(engine, &header)?,
-            FrameKind::OutdateNotice => self.handle_outdate_notice(engine, &header),
+            FrameKind::OutdateNotice => {
+                self.handle_outdate_notice(&header);
+                return Err(LinkError::Closed);
+            }
             FrameKind::DiskMarks => {
                 let marked = decode_marks(frame.payload);
                 self.handle_dirty_bitmap(marked)?;
@@ -310,7 +312,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Handles an outdate notice: the secondary will never resume this generation.
-    fn handle_outdate_notice(&mut self, engine: &mut Engine<P>, header: &crate::wire::Header) {
+    fn handle_outdate_notice(&mut self, header: &crate::wire::Header) {
         tracing::info!(
             generation = header.generation,
             "the secondary is stopping and has marked its replica outdated"
@@ -321,58 +323,90 @@ impl<P: Ports> Primary<P> {
         ) {
             self.peer.outdated = Some(proof);
         }
-        self.lose_link(engine, &LinkError::Closed);
-        if matches!(self.output.mode(), Mode::Replicated)
-            && let Some(proof) = &self.peer.outdated
-        {
-            engine.events.send(Event::PeerOutdated {
-                generation: proof.generation(),
-            });
-        }
     }
 
-    /// Closes the link and reports the error. If a replica may exist, output stays buffered (the frozen state).
-    pub(in crate::role::primary) fn lose_link(&mut self, engine: &mut Engine<P>, why: &LinkError) {
-        if self.drop_link(engine) {
+    /// Reacts to the `outcome` of a part's work, and to a power-off that the part has seen.
+    pub(in crate::role::primary) fn settle(
+        &mut self,
+        engine: &mut Engine<P>,
+        outcome: Result<(), Failure>,
+    ) -> Result<(), Fatal> {
+        self.finish_shutdown_if_solo(engine);
+        match outcome {
+            Ok(()) => {}
+            Err(Failure::Fatal(fatal)) => return Err(fatal),
+            Err(Failure::Link(error)) => self.close_link(engine, Some(&error)),
+            Err(Failure::Sync(why)) => self.abort_initial_sync(engine, &why),
+            // With a complete replica, a failover follows. Otherwise the guest keeps running, because it may be the only copy.
+            Err(Failure::Tracking(error)) if self.peer.is_confirmed() => return Err(error.into()),
+            Err(Failure::Tracking(error)) => {
+                // The set of pending pages is unknown, so the replica cannot be reused.
+                self.peer.forget_replica();
+                let why = report::chain(&error);
+                let why = format!("cannot build a replica: dirty-page tracking failed: {why}");
+                self.abort_initial_sync(engine, &why);
+            }
+            // If QEMU recovers, only the initial sync is aborted, because the guest may be the only copy.
+            Err(Failure::Save(error)) => {
+                if self.guest.abort_save().is_err() {
+                    return Err(error.into());
+                }
+                self.handle_events(engine);
+                self.finish_shutdown_if_solo(engine);
+                let why = report::chain(&error);
+                let why = format!("cannot build a replica: failed to save the guest state: {why}");
+                self.abort_initial_sync(engine, &why);
+                self.resume_guest(engine)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Aborts the initial sync and backs off before reconnecting. The guest keeps running.
+    fn abort_initial_sync(&mut self, engine: &mut Engine<P>, why: &str) {
+        let message = format!("{why} (retrying in {} s)", TEST_RESTORE_BACKOFF.as_secs());
+        self.close_link(engine, None);
+        engine.report_error(message);
+        let (until, is_solo) = (engine.now() + TEST_RESTORE_BACKOFF, self.may_dial_others());
+        self.peer.back_off(until, &engine.spec.peers, is_solo);
+        self.publish_status(engine);
+    }
+
+    /// Ends the link and rolls back the operations in progress. Nothing else does. Reports the `error`, if the link has failed.
+    /// If a replica may exist, output stays buffered (the frozen state).
+    pub(in crate::role::primary) fn close_link(
+        &mut self,
+        engine: &mut Engine<P>,
+        error: Option<&LinkError>,
+    ) {
+        let Some(link) = self.peer.take_link() else {
+            return;
+        };
+        self.fail_in_flight(engine, link.sent_at_most());
+        if self.initial_sync.take().is_some() {
+            // A partial replica cannot be reused.
+            self.peer.forget_replica();
+        }
+        self.comparison.lose_link();
+        // Prefetched disk batches must not reach the next secondary, which counts the batches that it receives.
+        self.guest.disks().end_sending();
+        engine.publish_peer(false, None, None);
+        self.fail_handover();
+        self.lifecycle.lose_link();
+        drop(link);
+        // The roll-back may have returned the primary to solo mode.
+        self.finish_shutdown_if_solo(engine);
+        if let Some(error) = error {
             self.probe_disks();
-            let message = format!(
-                "the link to {} was lost: {}",
-                self.peer_name(),
-                report::chain(why)
-            );
+            let (node, why) = (self.peer_name(), report::chain(error));
+            let message = format!("the link to {node} was lost: {why}");
             // The secondary closes the old link when it accepts the new one.
-            if self.peer.dialing.is_some() {
+            if self.peer.is_dialing() {
                 tracing::info!("{message}");
             } else {
                 engine.report_error(message);
             }
             self.publish_status(engine);
         }
-    }
-
-    /// Closes the link and rolls back the operations in progress. Returns false if there was no link.
-    pub(in crate::role::primary) fn drop_link(&mut self, engine: &mut Engine<P>) -> bool {
-        let Some(link) = self.peer.link.take() else {
-            return false;
-        };
-        self.fail_in_flight(engine, link.sent_at_most());
-        if self.initial_sync.is_some() {
-            // A partial replica cannot be reused.
-            self.peer.replica_holder = None;
-        }
-        self.close_link(engine);
-        self.fail_handover();
-        self.lifecycle.lose_link();
-        true
-    }
-
-    /// Closes the link and discards prefetched disk batches. They must not reach the next secondary, which counts the
-    /// batches that it receives.
-    pub(in crate::role::primary) fn close_link(&mut self, engine: &Engine<P>) {
-        self.peer.link = None;
-        self.initial_sync = None;
-        self.comparison.lose_link();
-        self.guest.disks().end_sending();
-        engine.publish_peer(false, None, None);
     }
 }

@@ -8,7 +8,7 @@ use crate::guest::Vm;
 use crate::limits::{RELINK_PAUSE, WRONG_PEER_BACKOFF};
 use crate::link::{Dial, DialError};
 use crate::report;
-use crate::role::primary::{Engine, Mode, Ports, Primary};
+use crate::role::primary::{Engine, Failure, Mode, Ports, Primary};
 use crate::spec::Machine;
 use crate::wire::limits::{PROTOCOL_MAX, PROTOCOL_MIN, PROTOCOL_TPM};
 use crate::wire::{Hello, HelloRole, RefuseCode, Welcome};
@@ -64,45 +64,48 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    pub(super) fn take_dial_result(&mut self, engine: &mut Engine<P>) {
+    pub(super) fn take_dial_result(&mut self, engine: &mut Engine<P>) -> Result<(), Failure> {
         if !engine.dialer.is_busy() {
-            return;
+            return Ok(());
         }
         let Some(result) = engine.dialer.result() else {
-            return;
+            return Ok(());
         };
         // Discard an attempt that this engine began before it last became primary.
         let Some(revision) = self.peer.dialing.take() else {
-            return;
+            return Ok(());
         };
         let (link, welcome) = match result {
             Ok(connected) => connected,
             Err(error) => {
                 let message = explain(self.peer_name(), &error, &engine.spec.machine);
-                return self.note_dial_failure(engine, message);
+                self.note_dial_failure(engine, message);
+                return Ok(());
             }
         };
         // The mode may have changed since dialing started.
         if !self.wants_link() {
-            return;
+            return Ok(());
         }
         if let Some(problem) = self.problem_with(&welcome) {
             if self.peer.link.is_some() {
-                return self.note_dial_failure(engine, problem);
+                self.note_dial_failure(engine, problem);
+                return Ok(());
             }
             engine.report_error(problem);
             // An immediate retry would reach the same node.
             let (until, solo) = (engine.now() + WRONG_PEER_BACKOFF, self.may_dial_others());
-            return self.peer.back_off(until, &engine.spec.peers, solo);
+            self.peer.back_off(until, &engine.spec.peers, solo);
+            return Ok(());
         }
-        self.drop_link(engine);
+        self.close_link(engine, None);
         if engine.link_revisions.established.get() != revision {
             engine
                 .shared_status
                 .update(|status| status.last_error = None);
         }
         engine.note_established(revision);
-        self.on_connected(engine, link, &welcome);
+        self.on_connected(engine, link, &welcome)
     }
 
     fn problem_with(&self, welcome: &Welcome) -> Option<String> {

@@ -15,6 +15,7 @@ use self::ack_timeout::AckTimeout;
 use self::dial_errors::DialErrors;
 use self::reconnect::Reconnect;
 use super::{PeerLink, Ports};
+use crate::link::LinkError;
 use crate::release::PeerOutdated;
 use crate::spec;
 
@@ -35,6 +36,8 @@ pub struct PeerReplica<P: Ports> {
 /// The primary's view of its secondary.
 pub(super) struct Peer<P: Ports> {
     link: Option<PeerLink<P>>,
+    /// The error of a failed write, until the event loop closes the link.
+    failure: Option<LinkError>,
     ack_timeout: AckTimeout,
     reconnect: Reconnect,
     /// The revision of the link settings with which the current connection attempt began.
@@ -67,6 +70,7 @@ impl<P: Ports> Peer<P> {
     pub(super) fn new() -> Self {
         Self {
             link: None,
+            failure: None,
             ack_timeout: AckTimeout::default(),
             reconnect: Reconnect::default(),
             dialing: None,
@@ -90,12 +94,24 @@ impl<P: Ports> Peer<P> {
         self.link.as_ref()
     }
 
-    pub(super) fn link_mut(&mut self) -> Option<&mut PeerLink<P>> {
-        self.link.as_mut()
+    /// The link, unless a write has failed on it.
+    pub(super) fn sender(&mut self) -> Option<&mut PeerLink<P>> {
+        self.link.as_mut().filter(|_| self.failure.is_none())
     }
 
-    /// Removes the open link, so that the secondary role can use it after a role reversal.
+    /// Whether a write has failed on a link that is not closed yet.
+    pub(super) fn has_failed(&self) -> bool {
+        self.failure.is_some()
+    }
+
+    /// Whether the link works and has no queued frames.
+    pub(super) fn is_idle(&self) -> bool {
+        !self.has_failed() && self.link().is_some_and(|link| link.outgoing.is_empty())
+    }
+
+    /// Removes the link, to close it or to pass it to the secondary role.
     pub(super) fn take_link(&mut self) -> Option<PeerLink<P>> {
+        self.failure = None;
         self.link.take()
     }
 

@@ -105,14 +105,14 @@ impl<P: Ports> Primary<P> {
                 Ok(None)
             }
             (Stage::Offered, _) if late => {
-                self.drop_link(engine);
+                self.close_link(engine, None);
                 self.advance_demotion(engine)
             }
             (Stage::Waiting, Mode::Replicated) if late => Ok(Some(self.discard(engine))),
             (Stage::Waiting, Mode::Replicated)
                 if self.lifecycle.is_final_released() && self.is_ready_for_checkpoint() =>
             {
-                self.offer(engine);
+                self.offer();
                 Ok(None)
             }
             _ => Ok(None),
@@ -133,10 +133,10 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Offers the guest to the secondary. The final checkpoint is acknowledged and its output released.
-    fn offer(&mut self, engine: &mut Engine<P>) {
+    fn offer(&mut self) {
         // Close the disks before the target writes to them. All writes are durable.
         self.guest.disks().close();
-        if let (Some(demotion), Some(link)) = (&mut self.demotion, self.peer.link_mut()) {
+        if let (Some(demotion), Some(link)) = (&mut self.demotion, self.peer.sender()) {
             demotion.stage = Stage::Offered;
             let keeps = demotion.role_reversal.generation().map(u64::to_le_bytes);
             link.encoder().control(
@@ -146,7 +146,7 @@ impl<P: Ports> Primary<P> {
                 keeps.as_ref().map_or(&[], |generation| &generation[..]),
             );
         }
-        self.flush_link(engine);
+        self.flush_link();
     }
 
     pub(in crate::role::primary) fn handle_handover_ack(
@@ -235,7 +235,7 @@ impl<P: Ports> Primary<P> {
             .is_some_and(|until| engine.now() < until);
         let continues = in_time
             && !ready.commands
-            && self.peer.link_mut().is_some_and(is_link_idle)
+            && self.peer.sender().is_some_and(is_link_idle)
             && self.forward_waiting(engine);
         (!continues).then_some(Next::Secondary(None))
     }
@@ -250,7 +250,7 @@ impl<P: Ports> Primary<P> {
                 Err(_) => return false,
             }
         }
-        match self.peer.link_mut() {
+        match self.peer.sender() {
             Some(link) => {
                 link.flush(self.capture.staging().body()).is_ok()
                     && link.keep_alive(engine.now()).is_ok()
@@ -263,11 +263,12 @@ impl<P: Ports> Primary<P> {
     fn park(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
         self.guest.pause()?;
         self.handle_events(engine);
+        self.finish_shutdown_if_solo(engine);
         if matches!(self.output.mode(), Mode::Ended) {
             return Ok(());
         }
         self.drain_outputs(engine)?;
-        self.close_link(engine);
+        self.close_link(engine, None);
         self.guest.disks().close();
         self.lifecycle.demote();
         self.output.park();

@@ -106,7 +106,7 @@ pub struct RetainedReplica<P: Ports> {
 
 impl<P: Ports> Primary<P> {
     /// Advances the preparation while the guest runs.
-    pub(super) fn prepare_role_reversal(&mut self, engine: &mut Engine<P>) {
+    pub(super) fn prepare_role_reversal(&mut self, engine: &Engine<P>) {
         let Some(demotion) = &mut self.demotion else {
             return;
         };
@@ -137,7 +137,7 @@ impl<P: Ports> Primary<P> {
                             until: now + preparation_time(self.guest.pages(), left, engine.spec.ack_timeout()),
                             is_tracked: false,
                         };
-                        if let Some(link) = self.peer.link_mut() {
+                        if let Some(link) = self.peer.sender() {
                             link.encoder().control(
                                 ControlKind::Prepare,
                                 self.generation,
@@ -145,7 +145,7 @@ impl<P: Ports> Primary<P> {
                                 &generation.to_le_bytes(),
                             );
                         }
-                        return self.flush_link(engine);
+                        return self.flush_link();
                     }
                     Err(error) => report::chain(&error),
                 }
