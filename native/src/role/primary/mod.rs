@@ -39,7 +39,7 @@ use self::idle::IdleDetector;
 use self::ingress::Ingress;
 use self::initial_sync::InitialSync;
 use self::lifecycle::Lifecycle;
-use self::pause::PauseReasons;
+use self::pause::{PauseCount, PauseReasons};
 use self::peer::Peer;
 pub use self::peer::PeerReplica;
 pub use self::startup::PrimaryInit;
@@ -75,6 +75,10 @@ pub struct Primary<P: Ports> {
     comparison: Comparison,
     idle: IdleDetector,
     pause_reasons: PauseReasons,
+    epoch_pauses: PauseCount,
+    buffer_pauses: PauseCount,
+    /// When the frozen state began.
+    frozen_since: Option<Instant>,
     pause_timer: PauseTimer,
     lifecycle: Lifecycle,
     demotion: Option<Demotion<P>>,
@@ -146,12 +150,9 @@ impl<P: Ports> Primary<P> {
             self.enforce_error_policy(engine)?;
         }
         self.advance_drive_change(engine)?;
-        self.enforce_sync_commit(engine)?;
-        let outcome = self.enforce_epoch_limit(engine);
+        let outcome = self.measure_epoch(engine);
         self.settle(engine, outcome)?;
-        self.enforce_buffer_limit(engine)?;
-        self.enforce_freeze_timeout(engine)?;
-        self.apply_throttle(engine)?;
+        self.enforce_limits(engine)?;
         let outcome = self.advance_initial_sync(engine);
         self.settle(engine, outcome)?;
         self.advance_comparison(engine);

@@ -14,52 +14,45 @@ use crate::limits::FROZEN_EPOCHS;
 
 /// The reasons for which the guest is paused. It resumes when none is set.
 #[expect(clippy::struct_excessive_bools, reason = "the reasons are independent")]
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone, Copy)]
 pub(super) struct PauseReasons {
-    /// The output buffer is nearly full.
-    for_output_buffer: bool,
+    /// The output buffer is above its high-water mark.
+    pub for_output_buffer: bool,
     /// With `commit=sync`, the last checkpoint is unacknowledged or no checkpoint can be taken.
-    for_ack: bool,
-    /// The `commit=sync` pause is waiting for a reconnection.
-    ack_is_late: bool,
-    /// The current epoch reached its limit before the previous one completed.
-    for_epoch: bool,
-    /// `freeze_timeout` has expired.
-    for_freeze: bool,
+    pub for_ack: bool,
+    /// The `commit=sync` pause is waiting for a reconnection. It lasts until an ack on a new link or until solo mode.
+    pub ack_is_late: bool,
+    /// The current epoch reached its limit while no checkpoint could be taken.
+    pub for_epoch: bool,
+    /// `freeze_timeout` has expired. The work of a frozen guest is invisible to clients, its timers expire, and a failover
+    /// would discard it all.
+    pub for_freeze: bool,
     /// The initial sync is throttling the guest.
-    for_throttle: bool,
-    /// Number of pauses for the output buffer and for the epoch limit.
-    times: [u64; 2],
-    frozen_since: Option<Instant>,
+    pub for_throttle: bool,
 }
 
 impl PauseReasons {
     /// Whether any reason is set.
-    pub(super) fn any(&self) -> bool {
-        self.for_output_buffer
-            || self.for_ack
-            || self.for_epoch
-            || self.for_freeze
-            || self.for_throttle
+    pub(super) fn any(self) -> bool {
+        self.exceeds(Self::default())
+    }
+
+    /// Whether a reason is set that `earlier` lacks.
+    fn exceeds(self, earlier: Self) -> bool {
+        (self.for_output_buffer && !earlier.for_output_buffer)
+            || (self.for_ack && !earlier.for_ack)
+            || (self.for_epoch && !earlier.for_epoch)
+            || (self.for_freeze && !earlier.for_freeze)
+            || (self.for_throttle && !earlier.for_throttle)
     }
 
     /// Whether the guest is paused for a reason that outlasts a checkpoint.
-    pub(super) fn is_long_pause(&self) -> bool {
+    pub(super) fn is_long_pause(self) -> bool {
         self.for_output_buffer || self.for_freeze
     }
 
-    /// Sets whether the guest stays paused until the checkpoint just captured is acknowledged.
-    pub(super) fn set_awaiting_ack(&mut self, value: bool) {
-        self.for_ack = value;
-    }
-
-    /// Clears the epoch-limit reason without resuming the guest.
-    pub(super) fn clear_epoch_limit(&mut self) {
-        self.for_epoch = false;
-    }
-
     /// The reason shown in the status. Throttle pauses are omitted, because they are as brief as checkpoint pauses.
-    pub(super) fn shown(&self) -> Option<PausedFor> {
+    pub(super) fn shown(self) -> Option<PausedFor> {
         [
             (self.for_freeze, PausedFor::Freeze),
             (self.for_output_buffer, PausedFor::Hold),
@@ -69,11 +62,17 @@ impl PauseReasons {
         .into_iter()
         .find_map(|(is_paused, why)| is_paused.then_some(why))
     }
+}
 
-    /// Counts a pause. Returns the count at powers of two, to limit the log rate.
-    fn counted(&mut self, which: usize) -> Option<u64> {
-        self.times[which] += 1;
-        Some(self.times[which]).filter(|times| times.is_power_of_two())
+/// Counts the pauses of one kind.
+#[derive(Debug, Default)]
+pub(super) struct PauseCount(u64);
+
+impl PauseCount {
+    /// Counts a pause if one `begins`. Returns the count at powers of two, to limit the log rate.
+    fn note(&mut self, begins: bool) -> Option<u64> {
+        self.0 += u64::from(begins);
+        (begins && self.0.is_power_of_two()).then_some(self.0)
     }
 }
 
@@ -93,42 +92,13 @@ impl<P: Ports> Primary<P> {
         self.lifecycle.is_shutting_down() && self.peer.link().is_none()
     }
 
-    /// Keeps the guest paused while the output buffer is above its high-water mark.
-    pub(super) fn enforce_buffer_limit(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
-        if self.lifecycle.is_shutting_down() {
-            self.guest
-                .disks()
-                .set_unbounded(self.is_shutting_down_disconnected());
-        }
-        let full =
-            self.output.buffer().is_above_high_water() && !self.is_shutting_down_disconnected();
-        if full && !self.pause_reasons.for_output_buffer {
-            if let Some(times) = self.pause_reasons.counted(0) {
-                tracing::warn!(
-                    bytes = self.output.buffer().bytes(),
-                    times,
-                    "the output buffer is nearly full; pausing the guest until its output is acknowledged"
-                );
-            }
-            self.pause_reasons.for_output_buffer = true;
-            self.pause_guest(engine)?;
-        } else if !full && self.pause_reasons.for_output_buffer {
-            self.pause_reasons.for_output_buffer = false;
-            self.resume_guest(engine)?;
-        }
-        Ok(())
-    }
-
-    /// Measures the current epoch when a scan is due. Pauses the guest if it reaches a limit while no checkpoint can be
-    /// taken.
-    pub(super) fn enforce_epoch_limit(&mut self, engine: &mut Engine<P>) -> Result<(), Failure> {
+    /// Measures the current epoch when a scan is due.
+    pub(super) fn measure_epoch(&mut self, engine: &mut Engine<P>) -> Result<(), Failure> {
         self.observe_activity(engine);
-        let Some(bound) = self.epoch_bound() else {
-            return Ok(self.end_epoch_pause(engine)?);
-        };
-        self.policy.scale_page_limit(match bound {
-            EpochBound::Checkpoint => 1,
-            EpochBound::Link => FROZEN_EPOCHS,
+        self.policy.scale_page_limit(match self.epoch_bound() {
+            None => return Ok(()),
+            Some(EpochBound::Checkpoint) => 1,
+            Some(EpochBound::Link) => FROZEN_EPOCHS,
         });
         let now = engine.now();
         if self.scan_due().is_some_and(|due| now >= due) {
@@ -138,30 +108,7 @@ impl<P: Ports> Primary<P> {
             }
             self.finish_scan(engine);
         }
-        let must_wait = match bound {
-            EpochBound::Checkpoint => !self.is_ready_for_checkpoint() && self.policy.is_full(now),
-            EpochBound::Link => self.policy.is_large() && !self.is_shutting_down_disconnected(),
-        };
-        match (must_wait, self.pause_reasons.for_epoch, bound) {
-            (true, false, _) => {
-                if let Some(times) = self.pause_reasons.counted(1) {
-                    let until = match bound {
-                        EpochBound::Checkpoint => "the previous checkpoint is acknowledged",
-                        EpochBound::Link => "the link is restored",
-                    };
-                    tracing::warn!(
-                        times,
-                        pages = self.capture.pending().count(),
-                        "epoch limit reached; pausing the guest until {until}"
-                    );
-                }
-                self.pause_reasons.for_epoch = true;
-                Ok(self.pause_guest(engine)?)
-            }
-            // The link is down, and the epoch is within the limit for that case.
-            (false, true, EpochBound::Link) => Ok(self.end_epoch_pause(engine)?),
-            _ => Ok(()),
-        }
+        Ok(())
     }
 
     /// The limits of the current epoch. There are none without a reusable replica, because the next connection starts
@@ -178,73 +125,100 @@ impl<P: Ports> Primary<P> {
         .filter(|_| is_bounded)
     }
 
-    /// Pauses a guest that has been frozen for `freeze_timeout`. Its work is invisible to clients, its timers expire,
-    /// and a failover would discard it all. The guest resumes when output can be released.
-    pub(super) fn enforce_freeze_timeout(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
-        let too_long = if self.is_frozen() {
-            let now = engine.now();
-            let since = *self.pause_reasons.frozen_since.get_or_insert(now);
-            let timeout = engine.tuning.freeze_timeout();
-            let is_over = |timeout| now.saturating_duration_since(since) >= timeout;
-            timeout.is_some_and(is_over) && !self.is_shutting_down_disconnected()
-        } else {
-            self.pause_reasons.frozen_since = None;
-            false
-        };
-        match (too_long, self.pause_reasons.for_freeze) {
-            (true, false) => {
-                tracing::warn!(
-                    after_ms = engine.tuning.freeze_timeout_ms,
-                    "freeze_timeout expired; pausing the guest until {} reconnects or is confirmed outdated",
-                    self.peer_name()
-                );
-                self.pause_reasons.for_freeze = true;
-                self.pause_guest(engine)
-            }
-            (false, true) => {
-                tracing::info!("ending the freeze_timeout pause");
-                self.pause_reasons.for_freeze = false;
-                self.resume_guest(engine)
-            }
-            _ => Ok(()),
+    /// Pauses or resumes the guest as the limits require.
+    pub(super) fn enforce_limits(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
+        let now = engine.now();
+        let is_frozen = !self.lifecycle.is_halted() && self.state().1 == State::Frozen;
+        self.frozen_since = is_frozen.then(|| self.frozen_since.unwrap_or(now));
+        if self.lifecycle.is_shutting_down() {
+            (self.guest.disks()).set_unbounded(self.is_shutting_down_disconnected());
+        }
+        let for_throttle = self.throttles(now);
+        let reasons = self.pause_reasons(engine, now, for_throttle);
+        self.log_pauses(engine, reasons);
+        self.reconcile(engine, reasons)
+    }
+
+    /// The reasons for which the guest must be paused at `now`.
+    fn pause_reasons(&self, engine: &Engine<P>, now: Instant, for_throttle: bool) -> PauseReasons {
+        let (earlier, is_limited) = (self.pause_reasons, !self.is_shutting_down_disconnected());
+        let frozen_since = self.frozen_since.filter(|_| is_limited);
+        let ack_is_late = engine.tuning.commit == Commit::Sync && frozen_since.is_some();
+        PauseReasons {
+            for_output_buffer: is_limited && self.output.buffer().is_above_high_water(),
+            for_ack: ack_is_late || (earlier.for_ack && self.output.in_flight().is_some()),
+            ack_is_late,
+            for_epoch: match self.epoch_bound() {
+                // The next capture ends this pause.
+                Some(EpochBound::Checkpoint) => {
+                    earlier.for_epoch
+                        || (!self.is_ready_for_checkpoint() && self.policy.is_full(now))
+                }
+                Some(EpochBound::Link) => is_limited && self.policy.is_large(),
+                None => false,
+            },
+            for_freeze: (frozen_since.zip(engine.tuning.freeze_timeout()))
+                .is_some_and(|(since, timeout)| now.saturating_duration_since(since) >= timeout),
+            for_throttle,
         }
     }
 
-    /// Clears the epoch-limit pause, after a capture or when the limit no longer applies.
-    pub(super) fn end_epoch_pause(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
-        if std::mem::take(&mut self.pause_reasons.for_epoch) {
-            self.resume_guest(engine)?;
-        }
-        Ok(())
-    }
-
-    /// Whether the primary is in the frozen state and the guest is not halted.
-    fn is_frozen(&self) -> bool {
-        !self.lifecycle.is_halted() && self.state().1 == State::Frozen
-    }
-
-    /// With `commit=sync`, keeps the guest paused until its checkpoint is acknowledged. After a disconnection, the
-    /// pause lasts until an ack on a new link or until solo mode.
-    pub(super) fn enforce_sync_commit(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
-        let waits = engine.tuning.commit == Commit::Sync
-            && self.is_frozen()
-            && !self.is_shutting_down_disconnected();
-        let waited = std::mem::replace(&mut self.pause_reasons.ack_is_late, waits);
-        if waits && !waited {
+    fn log_pauses(&mut self, engine: &Engine<P>, reasons: PauseReasons) {
+        let earlier = self.pause_reasons;
+        if reasons.ack_is_late && !earlier.ack_is_late {
             tracing::warn!(
                 "commit is sync and the secondary is unavailable; pausing the guest until {} acknowledges a checkpoint or is confirmed outdated",
                 self.peer_name()
             );
         }
-        let is_paused = waits || (self.pause_reasons.for_ack && self.output.in_flight().is_some());
-        if std::mem::replace(&mut self.pause_reasons.for_ack, is_paused) == is_paused {
-            return Ok(());
+        if let Some(times) = (self.epoch_pauses).note(reasons.for_epoch && !earlier.for_epoch) {
+            let until = match self.peer.link() {
+                Some(_) => "the previous checkpoint is acknowledged",
+                None => "the link is restored",
+            };
+            tracing::warn!(
+                times,
+                pages = self.capture.pending().count(),
+                "epoch limit reached; pausing the guest until {until}"
+            );
         }
-        if is_paused {
+        let has_filled = reasons.for_output_buffer && !earlier.for_output_buffer;
+        if let Some(times) = self.buffer_pauses.note(has_filled) {
+            tracing::warn!(
+                bytes = self.output.buffer().bytes(),
+                times,
+                "the output buffer is nearly full; pausing the guest until its output is acknowledged"
+            );
+        }
+        match (earlier.for_freeze, reasons.for_freeze) {
+            (false, true) => tracing::warn!(
+                after_ms = engine.tuning.freeze_timeout_ms,
+                "freeze_timeout expired; pausing the guest until {} reconnects or is confirmed outdated",
+                self.peer_name()
+            ),
+            (true, false) => tracing::info!("ending the freeze_timeout pause"),
+            _ => {}
+        }
+    }
+
+    /// Adopts `reasons`. Pauses the guest for a new reason, and resumes it when the last one has gone.
+    fn reconcile(&mut self, engine: &Engine<P>, reasons: PauseReasons) -> Result<(), Fatal> {
+        let earlier = std::mem::replace(&mut self.pause_reasons, reasons);
+        if reasons.exceeds(earlier) {
             self.pause_guest(engine)
-        } else {
+        } else if earlier.any() {
             self.resume_guest(engine)
+        } else {
+            Ok(())
         }
+    }
+
+    /// Clears the epoch-limit pause after a capture.
+    pub(super) fn end_epoch_pause(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
+        if std::mem::take(&mut self.pause_reasons.for_epoch) {
+            self.resume_guest(engine)?;
+        }
+        Ok(())
     }
 
     /// Keeps the guest paused while a failed request is retried under `error_policy='stop'`. Its own I/O timeouts would
@@ -261,7 +235,7 @@ impl<P: Ports> Primary<P> {
         self.resume_guest(engine)
     }
 
-    /// Pauses the guest. The caller has set a pause reason.
+    /// Pauses the guest.
     fn pause_guest(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
         self.guest.pause()?;
         self.policy.interrupted(engine.now());
@@ -281,19 +255,16 @@ impl<P: Ports> Primary<P> {
         Ok(())
     }
 
+    /// Whether the initial sync pauses the guest at `now`.
+    fn throttles(&mut self, now: Instant) -> bool {
+        (self.initial_sync.as_mut()).is_some_and(|initial_sync| initial_sync.throttles(now))
+            && !self.guest.disks().are_failing()
+    }
+
     /// Pauses or resumes the guest as the throttle requires. Lifts the throttle when no initial sync is in progress.
     pub(super) fn apply_throttle(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
-        let now = engine.now();
-        let throttles = (self.initial_sync.as_mut())
-            .is_some_and(|initial_sync| initial_sync.throttles(now))
-            && !self.guest.disks().are_failing();
-        if throttles && !self.pause_reasons.for_throttle {
-            self.pause_reasons.for_throttle = true;
-            self.pause_guest(engine)?;
-        } else if !throttles && self.pause_reasons.for_throttle {
-            self.pause_reasons.for_throttle = false;
-            self.resume_guest(engine)?;
-        }
-        Ok(())
+        let mut reasons = self.pause_reasons;
+        reasons.for_throttle = self.throttles(engine.now());
+        self.reconcile(engine, reasons)
     }
 }

@@ -3,7 +3,7 @@
 use super::compare::Comparison;
 use super::drive_change::DriveChanges;
 use super::idle::IdleDetector;
-use super::pause::PauseReasons;
+use super::pause::{PauseCount, PauseReasons};
 use super::{
     Capture, DiskHealth, Engine, Ingress, Lifecycle, Mode, OutputCommit, PauseTimer, Peer,
     PeerReplica, Ports, Primary,
@@ -116,6 +116,9 @@ impl<P: Ports> Primary<P> {
             comparison: Comparison::default(),
             idle: IdleDetector::of(&engine.spec, now),
             pause_reasons: PauseReasons::default(),
+            epoch_pauses: PauseCount::default(),
+            buffer_pauses: PauseCount::default(),
+            frozen_since: None,
             pause_timer: PauseTimer::default(),
             lifecycle: Lifecycle::default(),
             demotion: None,

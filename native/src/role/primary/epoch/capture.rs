@@ -195,7 +195,7 @@ impl<P: Ports> Primary<P> {
         }
         let scan = stopwatch.part(Part::Scan);
         let ran = self.policy.captured(pages, scan, asked_at);
-        self.pause_reasons.set_awaiting_ack(commit == Commit::Sync);
+        self.pause_reasons.for_ack = commit == Commit::Sync;
         engine.statistics.record_checkpoint(pages);
         if !is_first {
             engine.statistics.record_epoch(ran);
@@ -277,7 +277,7 @@ impl<P: Ports> Primary<P> {
         self.guest.confirm_state()?;
         // With a complete replica, the failure is fatal.
         if !self.peer.is_confirmed() {
-            self.pause_reasons.clear_epoch_limit();
+            self.pause_reasons.for_epoch = false;
             if resumes {
                 self.policy.resumed(engine.now());
             } else {
