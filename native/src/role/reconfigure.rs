@@ -1,7 +1,7 @@
 //! Applies new limits and link settings to a running engine.
 //!
 //! New link settings never close the established link. The primary dials with them, and the secondary replaces the link
-//! when that handshake succeeds (`primary/peer/connection.rs`).
+//! when that handshake succeeds (`primary/peer/dial.rs`).
 
 use std::cell::Cell;
 

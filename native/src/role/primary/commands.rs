@@ -2,19 +2,19 @@
 
 use std::time::Duration;
 
-use super::idle::IdleDetector;
-use super::lifecycle::ShutdownMode;
-use super::switchover::demotion::Demotion;
-use super::{Engine, Fatal, Mode, Next, PeerCaller, Ports, Primary};
+use super::drive_change::Session;
+use super::execution::{Refusal, ShutdownMode};
+use super::{Demotion, Engine, Fatal, IdleDetector, Mode, Next, Ports, Primary};
 use crate::control::{EngineCommand, ErrorCode, OkBody, PendingCommand, PromoteMode, ReplyHandle};
 use crate::disk::{OtherHolders, Storage, Writes};
-use crate::guest::{Devices, Network, RunControl, Vm};
+use crate::guest::{Network, RunControl, Vm};
 use crate::link::Accept;
 use crate::link::LinkError;
 use crate::release::{PeerOutdated, Promoted, Solo};
 use crate::report;
+use crate::role::PeerCaller;
 use crate::role::admission::{LocalIdentity, identify};
-use crate::spec::UserLimits;
+use crate::spec::{DriveAction, UserLimits};
 use crate::wire::RefuseCode;
 
 const ALREADY_HAS_GUEST: &str = "this engine already has the guest";
@@ -27,101 +27,149 @@ impl<P: Ports> Primary<P> {
                 return Ok(Some(next));
             }
         }
-        while let Ok(PendingCommand { command, reply }) = engine.commands.try_recv() {
-            match command {
-                EngineCommand::Demote {
-                    timeout_ms,
-                    swap_generation,
-                } => self.demote(engine, timeout_ms, swap_generation, reply),
-                EngineCommand::EnterSolo {
-                    generation,
-                    connections,
-                } => self.enter_solo(engine, generation, connections, reply),
-                EngineCommand::AdmitReplica { generation } => {
-                    if generation == self.generation
-                        && let Some(initial_sync) = &mut self.initial_sync
-                    {
-                        initial_sync.admit();
-                    }
-                    reply.ok(OkBody::Empty);
-                }
-                EngineCommand::AcceptGenerations { first, last } => {
-                    engine.accepted_generations = first..=last;
-                    reply.ok(OkBody::Empty);
-                }
-                EngineCommand::Outdate { .. } => reply.error(
-                    ErrorCode::WrongRole,
-                    "cannot outdate: this engine has the guest, not a replica",
-                ),
-                EngineCommand::TakeOverDisks { .. }
-                    if matches!(self.output.mode(), Mode::Parked) =>
-                {
-                    self.check_disks(reply);
-                }
-                EngineCommand::TakeOverDisks { .. } => {
-                    reply.error(ErrorCode::WrongRole, ALREADY_HAS_GUEST);
-                }
-                EngineCommand::Promote {
-                    mode, generation, ..
-                } => {
-                    self.unpark(engine, mode, generation, reply)?;
-                }
-                EngineCommand::RestartStatistics => {
-                    // Also refresh the published counters.
-                    engine.statistics.restart();
-                    engine.publish_statistics();
-                    self.publish_status(engine);
-                    reply.ok(OkBody::Empty);
-                }
-                EngineCommand::Configure { tuning } => {
-                    let configured = engine.configure(&tuning);
-                    self.policy.retune(engine.tuning);
-                    self.capture.set_compression(engine.tuning.compression);
-                    if let Some(initial_sync) = &mut self.initial_sync {
-                        initial_sync.retune(engine.now());
-                    }
-                    self.publish_status(engine);
-                    reply.configured(configured);
-                }
-                EngineCommand::SetLimits { limits } => self.set_limits(engine, limits, reply),
-                EngineCommand::SetLink { link } => engine.set_link(link, reply),
-                EngineCommand::PressPowerButton => {
-                    self.shut_down(engine, ShutdownMode::Acpi, reply)?;
-                }
-                EngineCommand::AgentShutdown => {
-                    self.shut_down(engine, ShutdownMode::Agent, reply)?;
-                }
-                EngineCommand::RebootGuest { agent } => {
-                    let mode = if agent {
-                        ShutdownMode::Agent
-                    } else {
-                        ShutdownMode::Acpi
-                    };
-                    self.reboot_guest(engine, mode, reply)?;
-                }
-                EngineCommand::ResetGuest => self.reset_guest(engine, reply)?,
-                EngineCommand::Announce => self.announce(reply),
-                EngineCommand::ChangeDrive {
-                    name,
-                    action,
-                    force,
-                } => {
-                    self.change_drive(engine, &name, action, force, reply);
-                }
-                EngineCommand::EndGuest => self.end_guest(engine, reply)?,
-                EngineCommand::CheckGuest => self.check_guest(reply)?,
-                EngineCommand::Stop => {
-                    reply.ok(OkBody::Empty);
-                    engine.ports.prepare_exit();
-                    return Ok(Some(Next::Stopped));
-                }
+        while let Ok(order) = engine.commands.try_recv() {
+            if let Some(next) = self.execute(engine, order)? {
+                return Ok(Some(next));
             }
         }
         Ok(None)
     }
 
+    fn execute(
+        &mut self,
+        engine: &mut Engine<P>,
+        PendingCommand { command, reply }: PendingCommand,
+    ) -> Result<Option<Next<P>>, Fatal> {
+        match command {
+            EngineCommand::Demote {
+                timeout_ms,
+                swap_generation,
+            } => self.demote(engine, timeout_ms, swap_generation, reply),
+            EngineCommand::EnterSolo {
+                generation,
+                connections,
+            } => self.enter_solo(engine, generation, connections, reply),
+            EngineCommand::AdmitReplica { generation } => {
+                if generation == self.guest.generation()
+                    && let Some(initial_sync) = &mut self.initial_sync
+                {
+                    initial_sync.admit();
+                }
+                reply.ok(OkBody::Empty);
+            }
+            EngineCommand::AcceptGenerations { first, last } => {
+                engine.accepted_generations = first..=last;
+                reply.ok(OkBody::Empty);
+            }
+            EngineCommand::Outdate { .. } => reply.error(
+                ErrorCode::WrongRole,
+                "cannot outdate: this engine has the guest, not a replica",
+            ),
+            EngineCommand::TakeOverDisks { .. } if matches!(self.output.mode(), Mode::Parked) => {
+                self.check_disks(reply);
+            }
+            EngineCommand::TakeOverDisks { .. } => {
+                reply.error(ErrorCode::WrongRole, ALREADY_HAS_GUEST);
+            }
+            EngineCommand::Promote {
+                mode, generation, ..
+            } => {
+                self.unpark(engine, mode, generation, reply)?;
+            }
+            EngineCommand::RestartStatistics => {
+                // Also refresh the published counters.
+                engine.statistics.restart();
+                engine.publish_statistics();
+                self.publish_status(engine);
+                reply.ok(OkBody::Empty);
+            }
+            EngineCommand::Configure { tuning } => {
+                let configured = engine.configure(&tuning);
+                self.guest.policy.retune(engine.tuning);
+                self.capture.set_compression(engine.tuning.compression);
+                if let Some(initial_sync) = &mut self.initial_sync {
+                    initial_sync.retune(engine.now());
+                }
+                self.publish_status(engine);
+                reply.configured(configured);
+            }
+            EngineCommand::SetLimits { limits } => self.set_limits(engine, limits, reply),
+            EngineCommand::SetLink { link } => engine.set_link(link, reply),
+            EngineCommand::PressPowerButton => {
+                let refusal = self.guest.shut_down(engine, ShutdownMode::Acpi)?;
+                self.answer(engine, refusal, reply);
+            }
+            EngineCommand::AgentShutdown => {
+                let refusal = self.guest.shut_down(engine, ShutdownMode::Agent)?;
+                self.answer(engine, refusal, reply);
+            }
+            EngineCommand::RebootGuest { agent } => {
+                let mode = if agent {
+                    ShutdownMode::Agent
+                } else {
+                    ShutdownMode::Acpi
+                };
+                let refusal = self.guest.reboot(engine, mode)?;
+                self.answer(engine, refusal, reply);
+            }
+            EngineCommand::ResetGuest => {
+                let refusal = self.guest.request_reset();
+                if refusal.is_none() {
+                    self.reset_if_due(engine)?;
+                }
+                self.answer(engine, refusal, reply);
+            }
+            EngineCommand::EndGuest => {
+                let refusal = self.guest.force_off(engine)?;
+                self.answer(engine, refusal, reply);
+            }
+            EngineCommand::Announce => self.announce(reply),
+            EngineCommand::ChangeDrive {
+                name,
+                action,
+                force,
+            } => self.change_drive(engine, (&name, action, force), reply),
+            EngineCommand::CheckGuest => self.guest.check(reply)?,
+            EngineCommand::Stop => {
+                reply.ok(OkBody::Empty);
+                engine.ports.prepare_exit();
+                return Ok(Some(Next::Stopped));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Replies to a command that may have forced the guest off.
+    fn answer(&mut self, engine: &mut Engine<P>, refusal: Refusal, reply: ReplyHandle) {
+        self.finish_shutdown_if_solo(engine);
+        match refusal {
+            Some(why) => reply.error(ErrorCode::WrongRole, why),
+            None => reply.ok(OkBody::Empty),
+        }
+    }
+
+    /// Performs a reset that a command or a reboot has scheduled.
+    pub(super) fn reset_if_due(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
+        if self.guest.reset_if_due(engine)? {
+            self.finish_shutdown_if_solo(engine);
+            self.publish_status(engine);
+        }
+        Ok(())
+    }
+
+    fn change_drive(
+        &mut self,
+        engine: &Engine<P>,
+        request: (&str, DriveAction, bool),
+        reply: ReplyHandle,
+    ) {
+        let is_protected = self.is_protected();
+        let session = Session::of(engine, &self.guest, &self.output, &self.peer, is_protected);
+        (self.drive_changes).begin(&mut self.guest.vm, session, request, engine.now(), reply);
+    }
+
     fn announce(&mut self, reply: ReplyHandle) {
-        match self.guest.announce() {
+        match self.guest.vm.announce() {
             Ok(()) => reply.ok(OkBody::Empty),
             Err(error) => reply.error(ErrorCode::GuestBroken, report::chain(&error)),
         }
@@ -139,8 +187,8 @@ impl<P: Ports> Primary<P> {
     }
 
     fn set_limits(&mut self, engine: &mut Engine<P>, limits: UserLimits, reply: ReplyHandle) {
-        engine.set_limits(&self.guest, limits, reply);
-        self.policy.set_bounds(engine.spec.epoch_bounds());
+        engine.set_limits(&self.guest.vm, limits, reply);
+        self.guest.policy.set_bounds(engine.spec.epoch_bounds());
         self.idle = IdleDetector::of(&engine.spec, engine.now());
         self.output.resize_buffer(engine.spec.limits.hold_bytes);
     }
@@ -152,17 +200,17 @@ impl<P: Ports> Primary<P> {
             node: &engine.spec.node,
             resource: &engine.spec.resource,
             vm_uuid: engine.spec.machine.uuid,
-            fingerprint: &self.fingerprint,
-            cpu: self.guest.cpu(),
+            fingerprint: &self.guest.fingerprint,
+            cpu: self.guest.vm.cpu(),
         };
         let (code, message) = match identify(&local, &caller.hello) {
             Ok(())
                 if matches!(self.output.mode(), Mode::Parked)
-                    && caller.hello.generation > self.generation =>
+                    && caller.hello.generation > self.guest.generation() =>
             {
                 tracing::info!(
                     theirs = caller.hello.generation,
-                    ours = self.generation,
+                    ours = self.guest.generation(),
                     "the peer runs a newer generation; discarding the parked guest"
                 );
                 return Some(Next::Secondary(Some(caller)));
@@ -170,7 +218,8 @@ impl<P: Ports> Primary<P> {
             Ok(()) => {
                 let message = format!(
                     "{} holds the guest in generation {}",
-                    engine.spec.node, self.generation
+                    engine.spec.node,
+                    self.guest.generation()
                 );
                 (RefuseCode::Role, message)
             }
@@ -192,6 +241,7 @@ impl<P: Ports> Primary<P> {
             return;
         }
         let deadline = engine.now() + Duration::from_millis(timeout_ms);
+        self.guest.lifecycle.request_demotion();
         match &mut self.demotion {
             // The supervisor that sent the first command may have died.
             Some(demotion) => demotion.supersede(reply, deadline),
@@ -209,9 +259,9 @@ impl<P: Ports> Primary<P> {
         let proof = match connections {
             // Reject the confirmation if the peer is responsive or may have accepted a switchover.
             Some(proven)
-                if (self.peer.link().is_none() || self.is_peer_silent()) && !self.is_offered() =>
+                if (self.peer.link().is_none() || self.peer.is_silent()) && !self.is_offered() =>
             {
-                PeerOutdated::from_proof(proven, engine.connections(), self.generation)
+                PeerOutdated::from_proof(proven, engine.connections(), self.guest.generation())
             }
             Some(_) => None,
             None => self.peer.outdated(),
@@ -219,8 +269,8 @@ impl<P: Ports> Primary<P> {
         let (Mode::Replicated, Some(proof)) = (self.output.mode(), proof) else {
             let message = format!(
                 "cannot run unprotected: the replica of generation {} on {} is not confirmed outdated",
-                self.generation,
-                self.peer_name()
+                self.guest.generation(),
+                self.peer.name()
             );
             return reply.error(ErrorCode::PeerNotOutdated, message);
         };
@@ -229,11 +279,10 @@ impl<P: Ports> Primary<P> {
                 self.close_link(engine, Some(&LinkError::Gone));
                 self.peer.clear_outdated();
                 self.peer.forget_replica();
-                self.generation = generation;
-                self.note_generation();
+                self.guest.begin_generation(generation);
                 self.output.continue_from(0);
-                self.switch_to_solo(engine, permit);
-                self.finish_shutdown_if_solo(engine);
+                let progress = self.output.enter_solo(engine, self.guest.disks(), permit);
+                self.apply(engine, progress);
                 self.publish_status(engine);
                 reply.ok(OkBody::Empty);
             }
@@ -262,10 +311,10 @@ impl<P: Ports> Primary<P> {
     ) -> Result<(), Fatal> {
         if !matches!(self.output.mode(), Mode::Parked) || mode != PromoteMode::Hot {
             reply.error(ErrorCode::WrongRole, ALREADY_HAS_GUEST);
-        } else if generation <= self.generation {
+        } else if generation <= self.guest.generation() {
             let message = format!(
                 "generation {generation} is not above the parked guest's generation {}",
-                self.generation
+                self.guest.generation()
             );
             reply.error(ErrorCode::StaleGeneration, message);
         } else {
@@ -273,14 +322,13 @@ impl<P: Ports> Primary<P> {
                 reply.error(ErrorCode::DiskUnavailable, why);
                 return Ok(());
             }
-            self.generation = generation;
-            self.note_generation();
+            self.guest.begin_generation(generation);
             self.output.continue_from(0);
-            self.lifecycle.unpark();
+            self.guest.lifecycle.unpark();
             self.output
                 .unpark(Solo::promoted(Promoted::ordered(generation)));
-            if self.lifecycle.crash().is_none() {
-                self.guest.resume()?;
+            if self.guest.lifecycle.crash().is_none() {
+                self.guest.vm.resume()?;
             }
             self.publish_status(engine);
             reply.promoted(PromoteMode::Hot);

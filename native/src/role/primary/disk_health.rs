@@ -2,14 +2,14 @@
 
 use std::time::Instant;
 
-use super::{Engine, Mode, Ports, Primary};
+use super::{Engine, Fatal, Ports};
 use crate::disk::Storage;
-use crate::guest::Devices;
+use crate::fault::{Fault, is_injected};
 use crate::report;
 
 /// Observed progress and errors of the storage backends.
 #[derive(Debug)]
-pub(super) struct DiskHealth {
+pub struct DiskHealth {
     /// The backends' completion counter when they last made progress or were idle.
     done: u64,
     at: Instant,
@@ -20,7 +20,7 @@ pub(super) struct DiskHealth {
 }
 
 impl DiskHealth {
-    pub(super) fn new(now: Instant) -> Self {
+    pub fn new(now: Instant) -> Self {
         Self {
             done: 0,
             at: now,
@@ -29,50 +29,56 @@ impl DiskHealth {
         }
     }
 
-    pub(super) fn is_probing(&self) -> bool {
+    pub fn is_probing(&self) -> bool {
         self.is_probing
     }
 
-    /// Records a failed write-back. Returns false if the failure is already known.
-    pub(super) fn record_failure(&mut self) -> bool {
-        !std::mem::replace(&mut self.has_failed, true)
+    /// Handles a failed write-back. It is fatal if the secondary `can_take_over`, which causes a failover. Otherwise the guest
+    /// waits while the write is retried.
+    pub fn check_write_back<P: Ports>(
+        &mut self,
+        engine: &Engine<P>,
+        disks: &impl Storage,
+        can_take_over: bool,
+    ) -> Result<(), Fatal> {
+        if let Some(lost) = disks.take_writeback_error() {
+            if can_take_over || is_injected(Fault::KillOnDiskError) {
+                return Err(lost.into());
+            }
+            if !std::mem::replace(&mut self.has_failed, true) {
+                let why = report::chain(&lost);
+                engine.report_error(format!("{why}; retrying until the write succeeds"));
+            }
+        }
+        Ok(())
     }
-}
 
-impl<P: Ports> Primary<P> {
-    /// Probes the backends when the peer stops responding. A local network failure may also have cut off the storage,
-    /// in which case the guest should fail over.
-    pub(super) fn probe_disks(&mut self) {
-        if matches!(self.output.mode(), Mode::Replicated)
-            && !std::mem::replace(&mut self.disk_health.is_probing, true)
-        {
-            self.guest.disks().probe();
+    /// Probes the backends, unless a probe is in progress. A local network failure that cuts off the peer may also have cut
+    /// off the storage, in which case the guest should fail over.
+    pub fn probe(&mut self, disks: &impl Storage) {
+        if !std::mem::replace(&mut self.is_probing, true) {
+            disks.probe();
         }
     }
 
-    /// Probes the backends if a storage daemon has died. The guest then fails over before a read can fail.
-    pub(super) fn check_storage_daemons(&mut self) {
-        if self.peer.is_confirmed() && self.guest.disks().has_lost_daemon() {
-            self.probe_disks();
+    /// Reports an I/O error that was returned to the guest, and publishes how long disk I/O has been stalled. The supervisor
+    /// decides whether a failover would help.
+    pub fn publish<P: Ports>(&mut self, engine: &Engine<P>, disks: &impl Storage) {
+        if let Some(refused) = disks.take_guest_error() {
+            engine.report_error(report::chain(&refused));
         }
-    }
-
-    /// Publishes how long disk I/O has been stalled. The supervisor decides whether a failover would help.
-    pub(super) fn publish_disk_health(&mut self, engine: &Engine<P>) {
-        let (disks, now) = (self.guest.disks(), engine.now());
+        let now = engine.now();
         let done = disks.completed_operations();
         let is_settled = disks.is_settled();
-        self.disk_health.has_failed &= !is_settled;
-        self.disk_health.is_probing &= !is_settled;
+        self.has_failed &= !is_settled;
+        self.is_probing &= !is_settled;
         // A retry does not count as progress.
-        if (is_settled && !disks.are_busy())
-            || (done != self.disk_health.done && !self.disk_health.has_failed)
-        {
-            (self.disk_health.done, self.disk_health.at) = (done, now);
+        if (is_settled && !disks.are_busy()) || (done != self.done && !self.has_failed) {
+            (self.done, self.at) = (done, now);
         }
         // A hung disk takes precedence over a failing one, because its writes may still arrive after a failover.
         let hung = disks.hung_for();
-        let waited = now.saturating_duration_since(self.disk_health.at);
+        let waited = now.saturating_duration_since(self.at);
         let waited = waited.max(hung.unwrap_or_default());
         engine.shared_status.update(|status| {
             let are_failing = disks.are_failing();
@@ -82,18 +88,5 @@ impl<P: Ports> Primary<P> {
             status.disks_refuse = are_failing && hung.is_none();
             status.disks_wait_ms = u64::try_from(waited.as_millis()).unwrap_or(u64::MAX);
         });
-    }
-
-    /// Whether a disk is full, failing or hung, so that QEMU could not complete its requests.
-    pub(super) fn are_disks_stalled(&self) -> bool {
-        let disks = self.guest.disks();
-        disks.are_failing() || disks.hung_for().is_some()
-    }
-
-    /// Reports to the operator an I/O error that was returned to the guest.
-    pub(super) fn report_disk_error(&self, engine: &Engine<P>) {
-        if let Some(refused) = self.guest.disks().take_guest_error() {
-            engine.report_error(report::chain(&refused));
-        }
     }
 }

@@ -17,8 +17,8 @@
 
 use std::time::Instant;
 
-use super::{Engine, Fatal, Mode, Ports, Primary};
-use crate::control::{ErrorCode, OkBody, ReplyHandle, State};
+use super::{Engine, Execution, Fatal, OutputCommit, Peer, Ports};
+use crate::control::{ErrorCode, OkBody, ReplyHandle};
 use crate::fault::{Fault, is_injected};
 use crate::guest::{Applied, Drives};
 use crate::limits::{MEDIUM_CHANGE_TIMEOUT, TRAY_RETRY_INTERVAL, TRAY_TIMEOUT};
@@ -31,15 +31,17 @@ const DRIVE_CHANGE_PROTOCOL: u16 = 13;
 
 /// The drive change in progress, if there is one.
 #[derive(Default)]
-pub(super) struct DriveChanges {
+pub struct DriveChanges {
     pending: Option<Pending>,
-    /// The number of the last request. A result for an earlier one is ignored.
+    /// The number of the last request.
     number: u64,
-    /// The secondary's result for that request.
-    result: Option<Result<(), String>>,
 }
 
 struct Pending {
+    /// The number of the request. A result for an earlier one is ignored.
+    number: u64,
+    /// The secondary's result.
+    result: Option<Result<(), String>>,
     change: DriveChange,
     force: bool,
     reply: ReplyHandle,
@@ -68,182 +70,193 @@ enum Stage {
 
 /// The replication state in which a change began.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Session {
+pub struct Session {
     is_protected: bool,
     connections: u64,
 }
 
+impl Session {
+    /// Returns the replication state, or the reason why it allows no change.
+    pub fn of<P: Ports>(
+        engine: &Engine<P>,
+        guest: &Execution<P>,
+        output: &OutputCommit,
+        peer: &Peer<P>,
+        is_protected: bool,
+    ) -> Result<Self, String> {
+        let (link, resource) = (peer.link(), &engine.spec.resource);
+        if link.is_some_and(|link| link.protocol() < DRIVE_CHANGE_PROTOCOL) {
+            let node = peer.name();
+            return Err(format!(
+                "{node} runs a Kemari release that cannot change drives: upgrade it and restart its instance"
+            ));
+        }
+        if guest.lifecycle.is_demoting() || guest.lifecycle.is_halted() {
+            return Err("the guest is stopping or moving: try again when it runs".to_owned());
+        }
+        let is_alone = output.is_solo() && link.is_none();
+        if !is_alone && !is_protected {
+            return Err(format!(
+                "the secondary is not in sync: run kemari status {resource} --wait, then try again"
+            ));
+        }
+        Ok(Self {
+            is_protected,
+            connections: engine.connections(),
+        })
+    }
+}
+
 impl DriveChanges {
-    pub(super) fn is_active(&self) -> bool {
+    pub fn is_active(&self) -> bool {
         self.pending.is_some()
     }
 
     /// Handles a `DriveChangeResult` frame.
-    pub(super) fn note_result(&mut self, number: u64, payload: &[u8]) {
-        if number == self.number {
+    pub fn note_result(&mut self, number: u64, payload: &[u8]) {
+        if let Some(pending) = self.pending.as_mut().filter(|it| it.number == number) {
             let reason = String::from_utf8_lossy(payload);
             let reason: String = reason.chars().take(MESSAGE_MAX_CHARS).collect();
-            self.result = Some(if reason.is_empty() {
-                Ok(())
-            } else {
-                Err(reason)
-            });
+            pending.result = Some(reason.is_empty().then_some(()).ok_or(reason));
         }
     }
-}
 
-impl<P: Ports> Primary<P> {
     /// Starts a change of the drive `name`.
-    pub(super) fn change_drive(
+    pub fn begin(
         &mut self,
-        engine: &Engine<P>,
-        name: &str,
-        action: DriveAction,
-        force: bool,
+        vm: &mut impl Drives,
+        session: Result<Session, String>,
+        (name, action, force): (&str, DriveAction, bool),
+        now: Instant,
         reply: ReplyHandle,
     ) {
-        if self.drive_changes.is_active() {
+        if self.is_active() {
             let message = "another drive change is in progress: wait until it has finished";
             return reply.error(ErrorCode::WrongRole, message);
         }
-        let change = match DriveChange::find(&self.guest.drives(), name, action) {
+        let change = match DriveChange::find(&vm.drives(), name, action) {
             Ok(Some(change)) => change,
             Ok(None) => return reply.ok(OkBody::Empty),
             Err(message) => return reply.error(ErrorCode::DiskUnavailable, message),
         };
-        let session = match self.drive_session(engine) {
+        let session = match session {
             Ok(session) => session,
             Err(message) => return reply.error(ErrorCode::WrongRole, message),
         };
         tracing::info!(name, action = ?change.action, "changing a drive");
-        self.guest.start_check(&change);
+        vm.start_check(&change);
         let is_resize = matches!(change.action, DriveAction::Resize { .. });
-        (self.drive_changes.number, self.drive_changes.result) =
-            (self.drive_changes.number + 1, None);
-        self.drive_changes.pending = Some(Pending {
+        self.number += 1;
+        self.pending = Some(Pending {
+            number: self.number,
+            result: None,
             change,
             force,
             reply,
             stage: Stage::Checking,
             session,
-            deadline: (!is_resize).then(|| engine.now() + MEDIUM_CHANGE_TIMEOUT),
+            deadline: (!is_resize).then(|| now + MEDIUM_CHANGE_TIMEOUT),
             problem: None,
         });
     }
 
-    /// Returns the replication state, or the reason why it allows no change.
-    fn drive_session(&self, engine: &Engine<P>) -> Result<Session, String> {
-        let (link, resource) = (self.peer.link(), &engine.spec.resource);
-        if link.is_some_and(|link| link.protocol() < DRIVE_CHANGE_PROTOCOL) {
-            let node = self.peer_name();
-            return Err(format!(
-                "{node} runs a Kemari release that cannot change drives: upgrade it and restart its instance"
-            ));
-        }
-        if self.demotion.is_some() || self.lifecycle.is_halted() {
-            return Err("the guest is stopping or moving: try again when it runs".to_owned());
-        }
-        let is_protected = match (self.output.mode(), self.state().1) {
-            (Mode::Solo(_), State::Solo) if link.is_none() => false,
-            (_, State::Protected) if self.initial_sync.is_none() => true,
-            _ => {
-                return Err(format!(
-                    "the secondary is not in sync: run kemari status {resource} --wait, then try again"
-                ));
-            }
-        };
-        Ok(Session {
-            is_protected,
-            connections: engine.connections(),
-        })
-    }
-
     /// Advances the drive change in progress.
-    pub(super) fn advance_drive_change(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
-        let Some(mut pending) = self.drive_changes.pending.take() else {
+    pub fn advance<P: Ports>(
+        &mut self,
+        engine: &Engine<P>,
+        guest: &mut Execution<P>,
+        output: &OutputCommit,
+        peer: &mut Peer<P>,
+        staged: &[u8],
+        is_protected: bool,
+    ) -> Result<(), Fatal> {
+        let Some(mut pending) = self.pending.take() else {
             return Ok(());
         };
-        let outcome = if matches!(pending.stage, Stage::Committed { .. }) {
-            Ok(())
-        } else {
-            self.prepare_and_apply(engine, &mut pending)?
-        };
+        let mut outcome = Ok(());
+        if !matches!(pending.stage, Stage::Committed { .. }) {
+            let session = Session::of(engine, guest, output, peer, is_protected);
+            outcome = match (pending.check(engine, session), pending.stage) {
+                (Err(reason), _) => Err(reason),
+                (Ok(()), Stage::Applying { next_try, until }) if engine.now() >= next_try => {
+                    pending.apply(engine, guest, peer, staged, output.next_epoch(), until)?
+                }
+                (Ok(()), _) => pending.prepare(engine, guest, peer, staged),
+            };
+        }
         if let Err(reason) = outcome {
             tracing::warn!(reason, "cancelled the drive change");
-            self.guest.cancel_change();
+            guest.vm.cancel_change();
             if pending.session.is_protected && pending.session.connections == engine.connections() {
-                self.send_drive_frame(ControlKind::DriveChangeCancel, &[]);
+                let kind = ControlKind::DriveChangeCancel;
+                peer.queue(kind, guest.generation(), pending.number, &[]);
+                peer.flush(staged);
             }
             pending.reply.error(ErrorCode::DiskUnavailable, reason);
         } else if let Stage::Committed { epoch } = pending.stage
-            && (!matches!(self.output.mode(), Mode::Replicated)
-                || self.output.acked_epoch() >= epoch)
+            && (!output.is_replicated() || output.acked_epoch() >= epoch)
         {
             match pending.problem {
                 None => pending.reply.ok(OkBody::Empty),
                 Some(problem) => pending.reply.error(ErrorCode::EngineFailed, problem),
             }
         } else {
-            self.drive_changes.pending = Some(pending);
+            self.pending = Some(pending);
+        }
+        Ok(())
+    }
+}
+
+/// The stages before `Committed`. An error with a text cancels the change.
+impl Pending {
+    fn check<P: Ports>(
+        &self,
+        engine: &Engine<P>,
+        session: Result<Session, String>,
+    ) -> Result<(), String> {
+        if session? != self.session {
+            let resource = &engine.spec.resource;
+            return Err(format!(
+                "the secondary has left or joined: run kemari status {resource}, then try again"
+            ));
+        }
+        if (self.deadline).is_some_and(|deadline| engine.now() >= deadline) {
+            return Err("reading the image timed out: check its storage on both nodes".to_owned());
         }
         Ok(())
     }
 
-    /// Advances the stages before `Committed`. The inner error cancels the change.
-    fn prepare_and_apply(
+    fn prepare<P: Ports>(
         &mut self,
         engine: &Engine<P>,
-        pending: &mut Pending,
-    ) -> Result<Result<(), String>, Fatal> {
-        let (now, resource) = (engine.now(), &engine.spec.resource);
-        match self.drive_session(engine) {
-            Ok(session) if session == pending.session => {}
-            Ok(_) => {
-                return Ok(Err(format!(
-                    "the secondary has left or joined: run kemari status {resource}, then try again"
-                )));
-            }
-            Err(reason) => return Ok(Err(reason)),
-        }
-        if pending.deadline.is_some_and(|deadline| now >= deadline) {
-            let message = "reading the image timed out: check its storage on both nodes";
-            return Ok(Err(message.to_owned()));
-        }
-        match pending.stage {
-            Stage::Applying { next_try, until } if now >= next_try => {
-                self.apply_drive_change(engine, pending, until)
-            }
-            _ => Ok(self.prepare_drive_change(engine, pending)),
-        }
-    }
-
-    fn prepare_drive_change(
-        &mut self,
-        engine: &Engine<P>,
-        pending: &mut Pending,
+        guest: &mut Execution<P>,
+        peer: &mut Peer<P>,
+        staged: &[u8],
     ) -> Result<(), String> {
-        let (node, outcome) = match pending.stage {
+        let (node, outcome) = match self.stage {
             Stage::Checking | Stage::Reserving => {
-                let outcome = self.guest.poll_change();
-                let outcome = outcome.map(|outcome| outcome.map(|change| pending.change = change));
+                let outcome = guest.vm.poll_change();
+                let outcome = outcome.map(|outcome| outcome.map(|change| self.change = change));
                 (engine.spec.node.as_str(), outcome)
             }
-            Stage::AwaitingPeer => (self.peer_name(), self.drive_changes.result.clone()),
+            Stage::AwaitingPeer => (peer.name(), self.result.clone()),
             Stage::Applying { .. } | Stage::Committed { .. } => return Ok(()),
         };
         let Some(outcome) = outcome else {
             return Ok(());
         };
         outcome.map_err(|reason| format!("on {node}: {reason}"))?;
-        pending.stage = match pending.stage {
-            Stage::Checking if pending.session.is_protected => {
+        self.stage = match self.stage {
+            Stage::Checking if self.session.is_protected => {
                 let request =
-                    serde_json::to_vec(&pending.change).map_err(|error| error.to_string())?;
-                self.send_drive_frame(ControlKind::DriveChange, &request);
+                    serde_json::to_vec(&self.change).map_err(|error| error.to_string())?;
+                let kind = ControlKind::DriveChange;
+                peer.queue(kind, guest.generation(), self.number, &request);
+                peer.flush(staged);
                 Stage::AwaitingPeer
             }
             Stage::Checking | Stage::AwaitingPeer => {
-                self.guest.start_reserve(&pending.change);
+                guest.vm.start_reserve(&self.change);
                 Stage::Reserving
             }
             _ => Stage::Applying {
@@ -254,24 +267,28 @@ impl<P: Ports> Primary<P> {
         Ok(())
     }
 
-    fn apply_drive_change(
+    /// `epoch` is the next checkpoint.
+    fn apply<P: Ports>(
         &mut self,
         engine: &Engine<P>,
-        pending: &mut Pending,
+        guest: &mut Execution<P>,
+        peer: &mut Peer<P>,
+        staged: &[u8],
+        epoch: u64,
         until: Instant,
     ) -> Result<Result<(), String>, Fatal> {
         // The handshake of a connection attempt in progress describes the old drives.
         let guards_handshake = !is_injected(Fault::KeepStaleHandshake);
-        if pending.session.is_protected && self.peer.is_dialing() && guards_handshake {
+        if self.session.is_protected && peer.is_dialing() && guards_handshake {
             return Ok(Ok(()));
         }
-        let change = &pending.change;
-        let fingerprint = (self.guest).fingerprint_after(&engine.spec, &self.fingerprint, change);
-        match self.guest.apply_change(change, pending.force)? {
+        let change = &self.change;
+        let fingerprint = (guest.vm).fingerprint_after(&engine.spec, &guest.fingerprint, change);
+        match guest.vm.apply_change(change, self.force)? {
             Applied::Done => {}
             Applied::Locked if engine.now() < until => {
                 let next_try = engine.now() + TRAY_RETRY_INTERVAL;
-                pending.stage = Stage::Applying { next_try, until };
+                self.stage = Stage::Applying { next_try, until };
                 return Ok(Ok(()));
             }
             Applied::Locked => {
@@ -282,32 +299,24 @@ impl<P: Ports> Primary<P> {
             Applied::Refused(reason) => return Ok(Err(reason)),
             Applied::Unnoticed(reason) => {
                 let remedy = "the disk has grown, but the guest may see that only after a move";
-                pending.problem = Some(format!("{reason}; {remedy}"));
+                self.problem = Some(format!("{reason}; {remedy}"));
             }
         }
-        self.fingerprint = fingerprint;
+        guest.fingerprint = fingerprint;
         if guards_handshake {
-            self.peer.abandon_dial();
+            peer.abandon_dial();
         }
         if let Err(error) = engine.ports.record_drive_change(change) {
             let consequence =
                 "the drive has changed, but a cold boot may restore the previous medium";
-            pending.problem = Some(format!("{error}; {consequence}"));
+            self.problem = Some(format!("{error}; {consequence}"));
         }
-        engine.publish_guest(&self.guest);
+        engine.publish_guest(&guest.vm);
         tracing::info!(?change, "changed a drive");
-        let epoch = self.output.next_epoch();
-        pending.stage = Stage::Committed { epoch };
-        self.send_drive_frame(ControlKind::DriveChangeCommit, &[]);
+        self.stage = Stage::Committed { epoch };
+        let kind = ControlKind::DriveChangeCommit;
+        peer.queue(kind, guest.generation(), self.number, &[]);
+        peer.flush(staged);
         Ok(Ok(()))
-    }
-
-    fn send_drive_frame(&mut self, kind: ControlKind, payload: &[u8]) {
-        if let Some(link) = self.peer.sender() {
-            let number = self.drive_changes.number;
-            link.encoder()
-                .control(kind, self.generation, number, payload);
-        }
-        self.flush_link();
     }
 }

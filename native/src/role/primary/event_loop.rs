@@ -1,14 +1,320 @@
-//! The primary's event loop.
+//! The primary's event loop. [`Primary::step`] shows the order of events.
 
 use std::time::Instant;
 
-use super::initial_sync::InitialSync;
-use super::pause::EpochBound;
-use super::{Engine, Fatal, Mode, Next, Ports, Primary, Ready};
+use super::switchover::demotion::Action;
+use super::switchover::forwarding::forward;
+use super::{Engine, Failure, Fatal, Mode, Next, Ports, Primary};
+use crate::control::{DemoteOutcome, State};
 use crate::disk::{ServedRole, Storage};
-use crate::guest::{Devices, RunControl};
-use crate::limits::HEARTBEAT;
-use crate::role::{Interests, RoleServices, Runtime};
+use crate::guest::RunControl;
+use crate::limits::FORWARD_TIMEOUT;
+use crate::role::{Interests, Ready, RoleServices, Runtime};
+use crate::wire::ControlKind;
+
+impl<P: Ports> Primary<P> {
+    /// Runs one iteration of the event loop. Returns the next role if the primary role has ended.
+    ///
+    /// # Errors
+    /// [`Fatal`] if the guest is lost.
+    pub fn step(&mut self, engine: &mut Engine<P>, ready: Ready) -> Result<Option<Next<P>>, Fatal> {
+        engine.shared_status.beat();
+        if let Some(until) = self.forwarding_until {
+            let (guest, staged) = (&mut self.guest, self.capture.staged());
+            let continues = engine.now() < until
+                && !ready.commands
+                && forward(engine, guest, &self.output, &mut self.peer, staged);
+            return Ok((!continues).then_some(Next::Secondary(None)));
+        }
+        engine.egress.set_active(true);
+
+        // The secondary and the disks.
+        if ready.link || self.peer.has_failed() {
+            self.serve_link(engine);
+        }
+        self.poll_write_back(engine)?;
+        self.attempt(engine, Self::check_test_restore)?;
+        // Check the timeouts after reading the link, so that a queued ack does not count as overdue.
+        self.maintain_link(engine)?;
+
+        // The guest.
+        if ready.guest {
+            self.output.read(engine, &mut self.guest)?;
+        }
+        if ready.inbound || self.ingress.is_blocked() {
+            self.deliver_inputs(engine)?;
+        }
+        self.serve_guest(engine, ready)?;
+
+        // The supervisor.
+        if ready.commands {
+            if let Some(next) = self.dispatch(engine)? {
+                return Ok(Some(next));
+            }
+            self.enforce_error_policy(engine)?;
+        }
+        self.advance_drive_change(engine)?;
+
+        // Replication.
+        self.attempt(engine, Self::measure_epoch)?;
+        self.enforce_limits(engine)?;
+        self.attempt(engine, Self::advance_initial_sync)?;
+        self.advance_comparison(engine);
+        if self.is_checkpoint_due(engine) {
+            // Mirror the queued inbound packets now. Otherwise they would wait for the end of the pause.
+            self.deliver_inputs(engine)?;
+        }
+        if self.is_checkpoint_due(engine) {
+            self.attempt(engine, Self::checkpoint)?;
+        }
+        // Lift the throttle if the initial sync ended in this iteration.
+        let mut reasons = self.guest.reasons();
+        reasons.for_throttle = self.throttles(engine.now());
+        self.guest.reconcile(engine, reasons)?;
+
+        // The end of the guest on this host.
+        self.announce_power_off();
+        debug_assert!(
+            !self.output.is_solo() || self.output.buffer().packets() == 0,
+            "the output buffer must be empty in solo mode"
+        );
+        debug_assert_eq!(self.demotion.is_some(), self.guest.lifecycle.is_demoting());
+        // The end of the link can change the outcome of a demotion, so the next iteration handles that first.
+        if !self.peer.has_failed()
+            && let Some(next) = self.advance_demotion(engine)?
+        {
+            return Ok(Some(next));
+        }
+        self.publish_if_due(engine);
+        Ok(None)
+    }
+
+    /// Runs `work`, whose failure may end the link.
+    fn attempt(
+        &mut self,
+        engine: &mut Engine<P>,
+        work: impl FnOnce(&mut Self, &mut Engine<P>) -> Result<(), Failure>,
+    ) -> Result<(), Fatal> {
+        let outcome = work(self, engine);
+        self.settle(engine, outcome)
+    }
+
+    /// Checks the write-back and releases the output that was waiting for it.
+    fn poll_write_back(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
+        let is_entering_solo = matches!(self.output.mode(), Mode::EnteringSolo(_));
+        if self.output.is_writing_back() || is_entering_solo || self.disk_health.is_probing() {
+            let can_take_over = self.has_promotable_replica();
+            (self.disk_health).check_write_back(engine, self.guest.disks(), can_take_over)?;
+            self.release_if_durable(engine);
+        }
+        Ok(())
+    }
+
+    /// Fails if the secondary has rejected the initial sync, or the test restore has timed out.
+    fn check_test_restore(&mut self, engine: &mut Engine<P>) -> Result<(), Failure> {
+        let timeout = || (self.initial_sync.as_ref()?).test_restore_timeout(engine.now());
+        let Some(why) = self.sync_rejection.take().or_else(timeout) else {
+            return Ok(());
+        };
+        let node = self.peer.name();
+        Err(Failure::Sync(format!(
+            "{node} cannot host a replica: {why}"
+        )))
+    }
+
+    fn deliver_inputs(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
+        let has_replica = self.has_replica();
+        let (guest, peer, comparison) = (&mut self.guest, &mut self.peer, &mut self.comparison);
+        (self.ingress).deliver(engine, guest, &self.output, peer, comparison, has_replica)?;
+        peer.flush(self.capture.staged());
+        Ok(())
+    }
+
+    /// Handles the guest's events, and performs the power-off or reset that they call for.
+    fn serve_guest(&mut self, engine: &mut Engine<P>, ready: Ready) -> Result<(), Fatal> {
+        if ready.guest_exited {
+            return Err(self.guest.vm.exit_error().into());
+        }
+        if ready.guest_events {
+            self.guest.vm.pump_events()?;
+        }
+        self.guest.handle_events(engine);
+        if self.guest.handle_crash(engine)? {
+            self.publish_status(engine);
+        }
+        self.finish_shutdown_if_solo(engine);
+        self.reset_if_due(engine)?;
+        // Heartbeats cannot overtake queued data, and the secondary would time out without them.
+        let is_link_busy = self.peer.link().is_some() && !self.peer.is_idle();
+        if self.guest.vm.needs_restart() && !self.guest.lifecycle.is_halted() && !is_link_busy {
+            self.output.drain(engine, &mut self.guest)?;
+            self.guest.restart(engine, &mut self.peer.alive(engine))?;
+        }
+        Ok(())
+    }
+
+    fn enforce_error_policy(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
+        if self.guest.disks().wants_pause() && !self.guest.lifecycle.is_halted() {
+            self.disk_health.publish(engine, self.guest.disks());
+            self.guest.wait_for_disks(engine)?;
+            self.finish_shutdown_if_solo(engine);
+        }
+        Ok(())
+    }
+
+    fn advance_drive_change(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
+        let is_protected = self.is_protected();
+        let (guest, peer, staged) = (&mut self.guest, &mut self.peer, self.capture.staged());
+        (self.drive_changes).advance(engine, guest, &self.output, peer, staged, is_protected)
+    }
+
+    fn measure_epoch(&mut self, engine: &mut Engine<P>) -> Result<(), Failure> {
+        let (bound, min_age) = (self.epoch_bound(), self.comparison.min_age());
+        self.checkpoints().measure(engine, bound, min_age)
+    }
+
+    /// Pauses or resumes the guest as the limits require.
+    fn enforce_limits(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
+        let (now, lifecycle) = (engine.now(), &self.guest.lifecycle);
+        let is_frozen = !lifecycle.is_halted() && self.state().1 == State::Frozen;
+        self.frozen_since = is_frozen.then(|| self.frozen_since.unwrap_or(now));
+        if lifecycle.is_shutting_down() {
+            let is_exempt = lifecycle.is_exempt_from_limits(self.peer.link().is_some());
+            self.guest.disks().set_unbounded(is_exempt);
+        }
+        let for_throttle = self.throttles(now);
+        let reasons = self.pause_reasons(engine, now, for_throttle);
+        let (change, pages) = (
+            (self.guest.reasons(), reasons),
+            self.capture.pending().count(),
+        );
+        (self.pause_log).note(engine, change, &self.output, &self.peer, pages);
+        Ok(self.guest.reconcile(engine, reasons)?)
+    }
+
+    /// Whether the initial sync pauses the guest at `now`.
+    fn throttles(&mut self, now: Instant) -> bool {
+        (self.initial_sync.as_mut()).is_some_and(|sync| sync.throttles(now))
+            && !self.guest.disks().are_failing()
+    }
+
+    /// Continues the initial sync. After its last round, takes the first checkpoint.
+    fn advance_initial_sync(&mut self, engine: &mut Engine<P>) -> Result<(), Failure> {
+        let Some(mut sync) = self.initial_sync.take() else {
+            return Ok(());
+        };
+        let is_leaving = self.is_leaving();
+        match sync.advance(engine, &mut self.checkpoints()) {
+            Ok(Some(stopping_for)) => {
+                (self.checkpoints()).take_first(engine, stopping_for, is_leaving)
+            }
+            unfinished => {
+                self.initial_sync = Some(sync);
+                unfinished.map(drop)
+            }
+        }
+    }
+
+    fn advance_comparison(&mut self, engine: &Engine<P>) {
+        let may_compare = self.may_compare(engine);
+        let (peer, staged) = (&mut self.peer, self.capture.staged());
+        (self.comparison).advance(engine, &self.guest, &self.output, peer, staged, may_compare);
+    }
+
+    /// Takes a checkpoint. In compare mode, the follower then runs from it.
+    fn checkpoint(&mut self, engine: &mut Engine<P>) -> Result<(), Failure> {
+        let next_run = self.comparison.end_run(engine, &self.guest, &self.output);
+        let is_leaving = self.is_leaving();
+        self.checkpoints().take(engine, is_leaving)?;
+        // The guest can postpone a checkpoint.
+        if let Some(next) = next_run.filter(|next| self.output.next_epoch() > next.epoch)
+            && self.may_compare(engine)
+        {
+            let staged = self.capture.staged();
+            (self.comparison).follow(engine, &self.guest, &mut self.peer, staged, next);
+        }
+        Ok(())
+    }
+
+    /// Notifies the secondary of the power-off once the final output is released.
+    fn announce_power_off(&mut self) {
+        if self.guest.lifecycle.is_over() && self.is_ready_for_checkpoint() {
+            let (generation, epoch) = (self.guest.generation(), self.output.acked_epoch());
+            self.peer.queue(ControlKind::End, generation, epoch, &[]);
+            self.guest.lifecycle.announce_power_off();
+        }
+    }
+
+    /// Advances the demotion. Returns the next role once the guest has left this host.
+    fn advance_demotion(&mut self, engine: &mut Engine<P>) -> Result<Option<Next<P>>, Fatal> {
+        let Some(mut demotion) = self.demotion.take() else {
+            return Ok(None);
+        };
+        // A drive change replaces the target's QEMU, which would end its dirty tracking.
+        let may_start = self.output.is_replicated()
+            && self.peer.is_confirmed()
+            && !self.drive_changes.is_active();
+        let (guest, output, staging) = (&self.guest, &self.output, self.capture.staging());
+        demotion.prepare(
+            engine,
+            guest,
+            output,
+            &mut self.peer,
+            staging.body(),
+            may_start,
+        );
+        let may_offer = guest.lifecycle.is_final_released() && self.is_ready_for_checkpoint();
+        let peer = &mut self.peer;
+        match demotion.decide(engine, output, peer, may_offer) {
+            Action::Wait => self.demotion = Some(demotion),
+            Action::Offer => {
+                demotion.offer(guest, output, peer);
+                peer.flush(staging.body());
+                self.demotion = Some(demotion);
+            }
+            Action::CloseLink => {
+                self.demotion = Some(demotion);
+                self.close_link(engine, None);
+                return self.advance_demotion(engine);
+            }
+            Action::HandOver => {
+                match demotion.hand_over(engine, guest, output, peer, staging.device_state()) {
+                    Some(retained) => return Ok(Some(Next::Replica(Box::new(retained)))),
+                    None => self.forwarding_until = Some(engine.now() + FORWARD_TIMEOUT),
+                }
+            }
+            Action::Park => {
+                self.demotion = Some(demotion);
+                self.park(engine)?;
+            }
+            Action::Discard => {
+                demotion.discard(engine, guest, output);
+                return Ok(Some(Next::Secondary(None)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Pauses the guest when no peer can take it, unless it has just powered off.
+    fn park(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
+        self.guest.vm.pause()?;
+        self.guest.handle_events(engine);
+        self.finish_shutdown_if_solo(engine);
+        if matches!(self.output.mode(), Mode::Ended) {
+            return Ok(());
+        }
+        self.output.drain(engine, &mut self.guest)?;
+        self.close_link(engine, None);
+        self.guest.disks().close();
+        self.guest.lifecycle.park();
+        self.output.park();
+        self.publish_status(engine);
+        if let Some(demotion) = self.demotion.take() {
+            demotion.reply.demoted(DemoteOutcome::Parked);
+        }
+        Ok(())
+    }
+}
 
 impl<P: Runtime> Primary<P> {
     /// Runs until demoted or stopped.
@@ -26,14 +332,14 @@ impl<P: Runtime> Primary<P> {
             Ok(next @ Next::Replica(_)) => {
                 // QEMU takes about 100 ms to exit. Reap it in the background, because the new primary is waiting for
                 // this replica.
-                engine.ports.kill(&self.guest);
+                engine.ports.kill(&self.guest.vm);
                 engine.ports.drop_in_background(self);
                 return Ok(next);
             }
             Ok(next) => return Ok(next),
             // An I/O error is often seen before the VM's exit. Prefer the exit reason, which is more informative.
-            Err(Fatal::Guest(error)) if engine.ports.has_exited(&self.guest, &error) => {
-                self.guest.exit_error().into()
+            Err(Fatal::Guest(error)) if engine.ports.has_exited(&self.guest.vm, &error) => {
+                self.guest.vm.exit_error().into()
             }
             Err(fatal) => fatal,
         };
@@ -44,7 +350,7 @@ impl<P: Runtime> Primary<P> {
 
     fn event_loop(&mut self, engine: &mut Engine<P>) -> Result<Next<P>, Fatal> {
         let mut services =
-            (engine.ports).start_services(&engine.spec, &self.guest, ServedRole::Primary);
+            (engine.ports).start_services(&engine.spec, &self.guest.vm, ServedRole::Primary);
         loop {
             self.update_agent(engine)?;
             let ready = self.wait(engine)?;
@@ -52,7 +358,7 @@ impl<P: Runtime> Primary<P> {
                 return Ok(next);
             }
             let commits = engine.statistics.checkpoints() + self.comparison.matched_packets();
-            services.tune_cpus(&engine.spec, &self.guest, commits);
+            services.tune_cpus(&engine.spec, &self.guest.vm, commits);
         }
     }
 
@@ -63,11 +369,11 @@ impl<P: Runtime> Primary<P> {
             || self.forwarding_until.is_some()
         {
             engine.ports.close_agent();
-        } else if !self.lifecycle.is_halted()
+        } else if !self.guest.lifecycle.is_halted()
             && let Some(failure) = engine.ports.open_agent()
         {
             tracing::warn!("{failure}; pressing the ACPI power button");
-            self.guest.press_power_button()?;
+            self.guest.vm.press_power_button()?;
         }
         Ok(())
     }
@@ -85,62 +391,9 @@ impl<P: Runtime> Primary<P> {
             output: !self.output.buffer().is_full(),
             inbound: !self.ingress.is_blocked(),
             // A halted guest receives no input, because QEMU would write it to guest RAM.
-            agent_input: !self.lifecycle.is_halted(),
+            agent_input: !self.guest.lifecycle.is_halted(),
         };
         let timeout = self.next_deadline(now).saturating_duration_since(now);
-        (engine.ports).wait_as_primary(&self.guest, link, &engine.egress, interests, timeout)
-    }
-}
-
-impl<P: Ports> Primary<P> {
-    /// The earliest time at which the event loop has work without an event.
-    pub(crate) fn next_deadline(&self, now: Instant) -> Instant {
-        if self.peer.has_failed() {
-            return now;
-        }
-        let mut deadline = now + HEARTBEAT;
-        if let Some(due) = self.ingress.next_poll(now) {
-            deadline = deadline.min(due);
-        }
-        if !self.output.is_writing_back()
-            && !self.guest.disks().are_failing()
-            && self.peer.is_idle()
-            && let Some(next) =
-                (self.initial_sync.as_ref()).and_then(|initial_sync| initial_sync.next(now))
-            && !self.guest.delays_save()
-        {
-            deadline = deadline.min(next);
-        }
-        if let Some(due) = self
-            .initial_sync
-            .as_ref()
-            .and_then(InitialSync::throttle_due)
-        {
-            deadline = deadline.min(due);
-        }
-        if let Some(due) = self.checkpoint_due() {
-            deadline = deadline.min(due);
-        }
-        if let Some(due) = self.comparison.deadline() {
-            deadline = deadline.min(due);
-        }
-        if let Some(bound) = self.epoch_bound() {
-            let age = match bound {
-                EpochBound::Checkpoint if !self.guest.delays_save() => self.policy.full_at(),
-                EpochBound::Checkpoint | EpochBound::Link => None,
-            };
-            let bounds = [self.scan_due(), age];
-            deadline = bounds.into_iter().flatten().fold(deadline, Instant::min);
-        }
-        // A demotion cannot advance until the disk write-back completes.
-        if let Some(demotion) = &self.demotion
-            && !matches!(self.output.mode(), Mode::EnteringSolo(_))
-        {
-            deadline = deadline.min(demotion.due());
-        }
-        if let Some(link) = self.peer.link() {
-            deadline = deadline.min(link.next_check());
-        }
-        deadline
+        (engine.ports).wait_as_primary(&self.guest.vm, link, &engine.egress, interests, timeout)
     }
 }

@@ -1,8 +1,8 @@
 //! The failures that a part returns instead of handling them.
 
+use super::Fatal;
 use crate::guest::GuestError;
 use crate::link::LinkError;
-use crate::role::Fatal;
 
 /// Why a part could not finish its work. All but `Fatal` end the link and leave the guest running.
 #[derive(Debug)]

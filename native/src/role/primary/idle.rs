@@ -5,15 +5,12 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Engine, Ports, Primary};
-use crate::disk::Storage;
-use crate::guest::Devices;
-use crate::limits::IDLE_PAGES_MAX;
+use crate::checkpoint::Policy;
 use crate::spec::Spec;
 
 /// Tracks whether the guest is idle. The caller supplies the time.
 #[derive(Debug)]
-pub(super) struct IdleDetector {
+pub struct IdleDetector {
     age: Duration,
     idle_age: Duration,
     active_at: Instant,
@@ -22,7 +19,7 @@ pub(super) struct IdleDetector {
 }
 
 impl IdleDetector {
-    pub(super) fn of(spec: &Spec, now: Instant) -> Self {
+    pub fn of(spec: &Spec, now: Instant) -> Self {
         let idle_age = Duration::from_millis(u64::from(spec.limits.idle_epoch_age_ms));
         Self::new(spec.epoch_bounds().age, idle_age, now)
     }
@@ -37,7 +34,7 @@ impl IdleDetector {
         }
     }
 
-    fn observe(&mut self, is_active: bool, now: Instant) {
+    pub fn observe(&mut self, is_active: bool, now: Instant) {
         if is_active || self.idle_age <= self.age {
             (self.active_at, self.next_poll) = (now, None);
         } else if now.saturating_duration_since(self.active_at) >= self.idle_age {
@@ -46,44 +43,19 @@ impl IdleDetector {
     }
 
     /// Schedules the next scan of an idle guest. Returns false if the guest is active.
-    fn polled(&mut self, now: Instant) -> bool {
+    pub fn polled(&mut self, now: Instant) -> bool {
         self.next_poll = self.next_poll.map(|_| now + self.age);
         self.next_poll.is_some()
     }
 
     /// The limit on the guest's run time in the current epoch.
-    fn max_age(&self) -> Duration {
+    pub fn max_age(&self) -> Duration {
         self.next_poll.map_or(self.age, |_| self.idle_age)
-    }
-}
-
-impl<P: Ports> Primary<P> {
-    /// Selects the age limit of the current epoch from the guest's activity.
-    pub(super) fn observe_activity(&mut self, engine: &Engine<P>) {
-        let pages_max = IDLE_PAGES_MAX.min(engine.spec.epoch_bounds().pages / 4);
-        let is_active = self.output.buffer().packets() > 0
-            || self.capture.pending().count() as u64 > pages_max
-            || self.peer.link().is_none()
-            || self.guest.disks().has_buffered_writes();
-        self.idle.observe(is_active, engine.now());
-        (self.policy).set_max_age(self.comparison.max_age(self.idle.max_age()));
     }
 
     /// When the next dirty-page scan is due, or `None` while the guest is paused.
-    pub(super) fn scan_due(&self) -> Option<Instant> {
-        let due = self.policy.scan_due()?;
-        Some(self.idle.next_poll.unwrap_or(due))
-    }
-
-    /// Follows each scan. An idle primary sends a heartbeat where an active one would send a checkpoint, because the
-    /// secondary expects traffic at that rate ([`Spec::silence`]).
-    pub(super) fn finish_scan(&mut self, engine: &Engine<P>) {
-        self.observe_activity(engine);
-        if self.idle.polled(engine.now())
-            && let Some(link) = self.peer.sender()
-        {
-            link.send_heartbeat_now(0, 0);
-        }
+    pub fn scan_due(&self, policy: &Policy) -> Option<Instant> {
+        policy.scan_due().map(|due| self.next_poll.unwrap_or(due))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Engine, Fatal, Mode, Ports, Primary};
+use super::{Comparison, Engine, Execution, Fatal, Mode, OutputCommit, Peer, PeerLink, Ports};
 use crate::guest::Network;
 use crate::limits::{
     HEARTBEAT, INGRESS_BURST_BYTES, INGRESS_POLL_INTERVAL, MIRRORED_INPUTS_MAX_BYTES,
@@ -12,7 +12,7 @@ use crate::wire::ControlKind;
 
 /// Flow control for inbound packets.
 #[derive(Debug, Default)]
-pub(super) struct Ingress {
+pub struct Ingress {
     /// Bytes mirrored to the secondary in the current epoch.
     mirrored: usize,
     /// Bytes delivered since the guest's socket was last seen to have space.
@@ -23,7 +23,7 @@ pub(super) struct Ingress {
 
 impl Ingress {
     /// Resets the mirroring budget.
-    pub(super) fn start_epoch(&mut self) {
+    pub fn start_epoch(&mut self) {
         self.mirrored = 0;
     }
 
@@ -41,73 +41,78 @@ impl Ingress {
     }
 
     /// Whether delivery is suspended until the guest's socket has space.
-    pub(super) fn is_blocked(&self) -> bool {
+    pub fn is_blocked(&self) -> bool {
         self.delivered >= INGRESS_BURST_BYTES
     }
 
     /// When to poll a full socket again. The interval grows, because a guest without a NIC driver never reads it.
-    pub(super) fn next_poll(&self, now: Instant) -> Option<Instant> {
+    pub fn next_poll(&self, now: Instant) -> Option<Instant> {
         let waited = self
             .full_since
             .map_or(Duration::ZERO, |since| now.saturating_duration_since(since));
         self.is_blocked()
             .then(|| now + (waited / 4).clamp(INGRESS_POLL_INTERVAL, HEARTBEAT))
     }
-}
 
-impl<P: Ports> Primary<P> {
-    /// Delivers inbound packets to the guest and mirrors them to the secondary.
+    /// Delivers inbound packets to the guest, and queues copies for the secondary if it `has_replica`.
     ///
     /// Mirroring is best effort and outside any epoch, because senders retransmit packets lost in a failover. It lets
     /// the promoted guest reply without waiting for their exponential back-off.
-    pub(super) fn deliver_inputs(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
+    pub fn deliver<P: Ports>(
+        &mut self,
+        engine: &Engine<P>,
+        guest: &mut Execution<P>,
+        output: &OutputCommit,
+        peer: &mut Peer<P>,
+        comparison: &mut Comparison,
+        has_replica: bool,
+    ) -> Result<(), Fatal> {
         for _ in 0..PACKETS_PER_TURN {
-            if !self.ingress.has_room_for_inputs(&self.guest, engine.now()) {
+            if !self.has_room_for_inputs(&guest.vm, engine.now()) {
                 break;
             }
-            let offloads = |interface| self.guest.offloads(interface);
-            let Some(length) = engine
-                .egress
-                .receive(&mut self.packet[..], &offloads)
-                .map_err(Fatal::Tap)?
-            else {
+            let offloads = |interface| guest.vm.offloads(interface);
+            let received = engine.egress.receive(&mut guest.packet, &offloads);
+            let Some(length) = received.map_err(Fatal::Tap)? else {
                 break;
             };
-            if !matches!(self.output.mode(), Mode::Parked | Mode::Ended) {
-                self.ingress.delivered += length;
-                // The packet is dropped if the guest's queue is full.
-                let is_queued =
-                    (self.guest.deliver(&self.packet[..length])).map_err(Fatal::Network)?;
-                // The follower must get the same input.
-                let is_withheld = !is_queued && self.comparison.is_active();
-                if !is_withheld && !self.forward_to_follower(engine, length) {
-                    self.mirror(length);
-                }
+            if matches!(output.mode(), Mode::Parked | Mode::Ended) {
+                continue;
+            }
+            self.delivered += length;
+            let packet = &guest.packet[..length];
+            // The packet is dropped if the guest's queue is full.
+            let is_queued = guest.vm.deliver(packet).map_err(Fatal::Network)?;
+            // The follower must get the same input.
+            let is_withheld = !is_queued && comparison.is_active();
+            // The limit matches what the secondary retains, and keeps a flood from starving checkpoints.
+            let fits = self.mirrored + length <= MIRRORED_INPUTS_MAX_BYTES;
+            if !is_withheld && !comparison.forward(engine, peer, packet) && has_replica && fits {
+                self.mirrored += mirror(guest, output, peer, length);
             }
         }
-        self.flush_link();
         Ok(())
     }
+}
 
-    /// Mirrors the packet just received. The per-epoch limit matches what the secondary retains and keeps a flood from
-    /// starving checkpoints. It does not apply after a switchover, when there are no more checkpoints.
-    pub(super) fn mirror(&mut self, length: usize) {
-        let wanted = matches!(self.output.mode(), Mode::Replicated) && self.initial_sync.is_none();
-        if let Some(link) = self.peer.sender()
-            && wanted
-            && length <= MIRRORED_PACKET_MAX_BYTES
-            && (self.ingress.mirrored + length <= MIRRORED_INPUTS_MAX_BYTES
-                || self.forwarding_until.is_some())
-            && link.outgoing.pending_bytes() <= MIRRORING_BACKLOG_MAX_BYTES
-        {
-            self.ingress.mirrored += length;
-            let packet = &self.packet[..length];
-            link.encoder().control(
-                ControlKind::Input,
-                self.generation,
-                self.output.acked_epoch(),
-                packet,
-            );
-        }
+/// Queues a copy of the packet just received, unless it is too large or the link is busy. Returns the bytes queued.
+pub fn mirror<P: Ports>(
+    guest: &Execution<P>,
+    output: &OutputCommit,
+    peer: &mut Peer<P>,
+    length: usize,
+) -> usize {
+    let has_room =
+        |link: &mut PeerLink<P>| link.outgoing.pending_bytes() <= MIRRORING_BACKLOG_MAX_BYTES;
+    if length > MIRRORED_PACKET_MAX_BYTES || !peer.sender().is_some_and(has_room) {
+        return 0;
     }
+    let (generation, epoch) = (guest.generation(), output.acked_epoch());
+    peer.queue(
+        ControlKind::Input,
+        generation,
+        epoch,
+        &guest.packet[..length],
+    );
+    length
 }

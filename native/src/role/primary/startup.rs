@@ -1,14 +1,10 @@
 //! Constructs a primary, with or without an existing replica.
 
-use super::compare::Comparison;
-use super::drive_change::DriveChanges;
-use super::idle::IdleDetector;
-use super::pause::{PauseCount, PauseReasons};
 use super::{
-    Capture, DiskHealth, Engine, Ingress, Lifecycle, Mode, OutputCommit, PauseTimer, Peer,
-    PeerReplica, Ports, Primary,
+    Capture, Comparison, DiskHealth, DriveChanges, Engine, Execution, IdleDetector, Ingress, Mode,
+    OutputCommit, PauseLog, Peer, PeerReplica, Ports, Primary,
 };
-use crate::checkpoint::{PausedShare, Policy};
+use crate::checkpoint::PausedShare;
 use crate::output_buffer::PacketLog;
 use crate::release::Solo;
 use crate::role::buffers::PrimaryBuffers;
@@ -48,7 +44,8 @@ impl<P: Ports> Primary<P> {
                 primary.output.push(&mut engine.egress, packet);
             }
         }
-        primary.switch_to_solo(engine, permit);
+        let progress = (primary.output).enter_solo(engine, primary.guest.disks(), permit);
+        primary.apply(engine, progress);
         engine.publish_peer(false, None, None);
         primary.publish_status(engine);
         primary
@@ -81,7 +78,7 @@ impl<P: Ports> Primary<P> {
     ) -> Self {
         let generation = permit.generation();
         let mut primary = Self::new(engine, guest, generation, Mode::Solo(permit), beginning);
-        primary.lifecycle.power_off();
+        primary.guest.lifecycle.power_off();
         engine.publish_peer(false, None, None);
         primary.finish_shutdown(engine);
         primary
@@ -103,37 +100,28 @@ impl<P: Ports> Primary<P> {
         let mut output = OutputCommit::new(mode, output);
         // The limit may have changed since the secondary allocated the buffer.
         output.resize_buffer(engine.spec.limits.hold_bytes);
-        let primary = Self {
-            fingerprint: beginning.fingerprint,
-            generation,
+        let mut guest = Execution::new(engine, guest, beginning.fingerprint, packet);
+        guest.begin_generation(generation);
+        engine.publish_guest(&guest.vm);
+        Self {
+            guest,
             output,
             capture: Capture::new(capture, engine.tuning.compression),
-            peer: Peer::new(),
+            peer: Peer::new(now),
             ingress: Ingress::default(),
+            idle: IdleDetector::of(&engine.spec, now),
+            comparison: Comparison::default(),
             initial_sync: None,
             sync_rejection: None,
-            policy: Policy::new(engine.tuning, engine.spec.epoch_bounds(), now),
-            comparison: Comparison::default(),
-            idle: IdleDetector::of(&engine.spec, now),
-            pause_reasons: PauseReasons::default(),
-            epoch_pauses: PauseCount::default(),
-            buffer_pauses: PauseCount::default(),
-            frozen_since: None,
-            pause_timer: PauseTimer::default(),
-            lifecycle: Lifecycle::default(),
             demotion: None,
             drive_changes: DriveChanges::default(),
+            frozen_since: None,
             forwarding_until: None,
-            packet,
             last_published: now,
             disk_health: DiskHealth::new(now),
             paused_share: PausedShare::default(),
-            last_outdated_event: now,
+            pause_log: PauseLog::default(),
             refusals: Refusals::default(),
-            guest,
-        };
-        primary.note_generation();
-        engine.publish_guest(&primary.guest);
-        primary
+        }
     }
 }

@@ -3,13 +3,14 @@
 
 use std::time::{Duration, Instant};
 
-use super::InFlight;
+use super::Checkpoints;
 use crate::checkpoint::{
     Compression, DrainRate, EncodingSelector, LinkRate, UNKNOWN_LINK_NS_PER_BYTE,
 };
 use crate::fault::{Fault, is_injected};
 use crate::limits::SLOW_ACK;
-use crate::role::primary::{Engine, Ports, Primary};
+use crate::role::primary::output_commit::InFlight;
+use crate::role::primary::{Engine, Ports};
 
 /// Cost estimates for checkpoint encoding.
 #[derive(Debug)]
@@ -64,7 +65,7 @@ impl EncodingCosts {
     }
 }
 
-impl<P: Ports> Primary<P> {
+impl<P: Ports> Checkpoints<'_, P> {
     /// Encodes the staged pages for the current transaction, as deltas where the cache has a base.
     pub(super) fn encode_pages(&mut self) {
         let (staging, delta_cache) = (&self.capture.staging, &self.capture.delta_cache);
@@ -73,15 +74,6 @@ impl<P: Ports> Primary<P> {
                 .pages(staging.body(), staging.runs(), |page| {
                     delta_cache.base(page)
                 });
-        }
-    }
-
-    /// Samples the next transaction if a codec benchmark is due.
-    pub(super) fn take_sample(&mut self) {
-        if let Some(link) = self.peer.sender()
-            && self.capture.costs.chooser.codec_to_probe().is_some()
-        {
-            link.encoder().take_sample();
         }
     }
 
@@ -95,7 +87,8 @@ impl<P: Ports> Primary<P> {
         if let Some((bytes, burst_from)) = in_flight.whole_burst() {
             (self.capture.costs).acked(bytes, since(burst_from, acked_at));
         }
-        self.policy
+        self.guest
+            .policy
             .set_distant(self.capture.costs.slow_acks >= engine.sizes.distant_acks);
         let ns_per_byte = self.capture.costs.ns_per_byte();
         let chooser = &mut self.capture.costs.chooser;

@@ -1,33 +1,45 @@
-//! The checkpoint cycle. `pre_copy` and `capture` copy the guest's state. `send` and `encoding` transmit the copy.
-//! `output_commit` buffers the guest's output, handles the ack and releases the output. `acks` connects it to the
-//! rest of the primary. `overlap` allows a second checkpoint in flight on a distant link.
+//! The checkpoint cycle. `scan` measures the running epoch. `pre_copy` and `capture` copy the guest's state. `send` and `encoding`
+//! transmit the copy, and `acks` handles the answer. `overlap` allows a second checkpoint in flight on a distant link.
 
 mod acks;
 mod capture;
 mod encoding;
-mod in_flight;
-mod output_commit;
 mod overlap;
-mod pause_timer;
 mod pre_copy;
+mod scan;
 mod send;
 
 use std::ops::Range;
 
 use self::encoding::EncodingCosts;
-pub(super) use self::encoding::since;
-pub(super) use self::in_flight::InFlight;
-pub(super) use self::output_commit::{Mode, OutputCommit};
-pub(super) use self::pause_timer::PauseTimer;
-pub(super) use self::send::pages_in;
+pub use self::encoding::since;
+pub use self::scan::EpochBound;
+use super::{Execution, IdleDetector, Ingress, OutputCommit, Peer, Ports};
 use crate::checkpoint::{Compression, DeltaCache, EncodingSelector, Staging};
 use crate::fault::{Fault, is_injected};
 use crate::guest::{GuestError, Memory, Vm};
 use crate::page_set::PageSet;
 use crate::role::buffers::CaptureBuffers;
 
+/// Takes checkpoints, with the parts that it borrows for that.
+pub struct Checkpoints<'a, P: Ports> {
+    pub guest: &'a mut Execution<P>,
+    pub output: &'a mut OutputCommit,
+    pub peer: &'a mut Peer<P>,
+    pub capture: &'a mut Capture,
+    pub ingress: &'a mut Ingress,
+    pub idle: &'a mut IdleDetector,
+}
+
+/// One of the page sets of [`Capture`].
+#[derive(Debug, Clone, Copy)]
+pub enum Pages {
+    Pending,
+    Captured,
+}
+
 /// Tracks which pages the secondary needs, and holds the copy that is being sent.
-pub(super) struct Capture {
+pub struct Capture {
     staging: Staging,
     /// The secondary's committed contents of frequently written pages.
     delta_cache: DeltaCache,
@@ -43,7 +55,7 @@ pub(super) struct Capture {
 }
 
 impl Capture {
-    pub(super) fn new(buffers: CaptureBuffers, compression: Compression) -> Self {
+    pub fn new(buffers: CaptureBuffers, compression: Compression) -> Self {
         Self {
             staging: buffers.staging,
             delta_cache: buffers.delta_cache,
@@ -55,32 +67,37 @@ impl Capture {
         }
     }
 
-    pub(super) fn staging(&self) -> &Staging {
+    pub fn staging(&self) -> &Staging {
         &self.staging
     }
 
-    pub(super) fn pending(&self) -> &PageSet {
+    pub fn pending(&self) -> &PageSet {
         &self.pending
     }
 
-    pub(super) fn pending_mut(&mut self) -> &mut PageSet {
-        &mut self.pending
+    /// The memory to which queued frames refer.
+    pub fn staged(&self) -> &[u8] {
+        self.staging.body()
     }
 
-    pub(super) fn chooser(&self) -> &EncodingSelector {
+    pub fn staged_pages(&self) -> usize {
+        (self.staging.runs().iter().map(|run| run.pages as usize)).sum()
+    }
+
+    pub fn chooser(&self) -> &EncodingSelector {
         &self.costs.chooser
     }
 
-    pub(super) fn set_compression(&mut self, compression: Compression) {
+    pub fn set_compression(&mut self, compression: Compression) {
         self.costs.chooser.set_compression(compression);
     }
 
     /// Restarts the link estimate from the rate that an initial sync measured.
-    pub(super) fn set_link_rate(&mut self, ns_per_byte: Option<f64>) {
+    pub fn set_link_rate(&mut self, ns_per_byte: Option<f64>) {
         self.costs.reset_link_rate(ns_per_byte);
     }
 
-    pub(super) fn reset_for_new_link(&mut self) {
+    pub fn reset_for_new_link(&mut self) {
         // It is unknown which transactions of the previous connection the secondary applied.
         if !is_injected(Fault::StaleBase) {
             self.delta_cache.forget();
@@ -89,51 +106,36 @@ impl Capture {
         self.costs.slow_acks = 0;
     }
 
-    pub(super) fn mark_all_pending(&mut self) {
+    pub fn mark_all_pending(&mut self) {
         self.pending.fill();
     }
 
-    /// Adds the paused guest's dirty pages to the pending set.
-    pub(super) fn collect_pending(
+    /// Stages up to `limit` of `pages`, starting at page `from`. Returns where to continue, or `None` if there were none.
+    pub fn stage(
         &mut self,
-        guest: &mut impl Memory,
-        alive: &mut impl FnMut(),
-    ) -> Result<(), GuestError> {
-        guest.collect_dirty(&mut self.pending, alive)
-    }
-
-    /// Stages up to `limit` pending pages, starting at page `from`. Returns where to continue, or `None` if there were none.
-    pub(super) fn stage_pending(
-        &mut self,
-        guest: &mut impl Memory,
+        vm: &mut impl Memory,
+        pages: Pages,
         from: usize,
         limit: usize,
     ) -> Option<usize> {
-        self.staging.copy(
-            |offset, into| guest.capture(offset, into),
-            &self.pending,
-            from,
-            limit,
-        )
+        let set = match pages {
+            Pages::Pending => &self.pending,
+            Pages::Captured => &self.captured,
+        };
+        (self.staging).copy(|offset, into| vm.capture(offset, into), set, from, limit)
     }
 
-    /// Like [`Self::stage_pending`], for the pages of the transaction in flight.
-    fn stage_captured(
-        &mut self,
-        guest: &mut impl Memory,
-        from: usize,
-        limit: usize,
-    ) -> Option<usize> {
-        self.staging.copy(
-            |offset, into| guest.capture(offset, into),
-            &self.captured,
-            from,
-            limit,
-        )
+    /// How many of `pages` do not fit in the staging area.
+    fn excess(&self, pages: Pages) -> usize {
+        let count = match pages {
+            Pages::Pending => self.pending.count(),
+            Pages::Captured => self.captured.count(),
+        };
+        count.saturating_sub(self.staging.pages())
     }
 
     /// Removes the staged pages from the pending set during an initial sync.
-    pub(super) fn mark_staged_sent(&mut self) {
+    pub fn mark_staged_sent(&mut self) {
         for run in self.staging.runs() {
             let first =
                 usize::try_from(run.first_page).expect("the page index is within guest RAM");
@@ -142,16 +144,16 @@ impl Capture {
     }
 
     /// Empties the pending set during an initial sync. If the sync fails, the next one sends all pages again.
-    pub(super) fn mark_all_sent(&mut self) {
+    pub fn mark_all_sent(&mut self) {
         self.pending.clear();
     }
 
-    /// Reads the saved device state and returns its location in the staging area.
-    pub(super) fn read_device_state(
-        &mut self,
-        guest: &mut impl Vm,
-    ) -> Result<Range<usize>, GuestError> {
-        self.staging.read_device_state(guest)
+    /// Reads the saved device state and returns its location in the staging area. Call this even after an error, because QEMU
+    /// and the guest block until the state is read.
+    pub fn finish_save(&mut self, vm: &mut impl Vm) -> Result<Range<usize>, GuestError> {
+        let state = self.staging.read_device_state(vm)?;
+        vm.confirm_state()?;
+        Ok(state)
     }
 
     /// Makes the pages of a failed transaction pending again (I5).

@@ -4,33 +4,18 @@
 //! The secondary keeps the output and the disk writes of its last epoch only. The second transaction therefore repeats the
 //! output of the first, and the first must have no disk writes. The secondary cannot tell that the two overlapped.
 
-use crate::checkpoint::Commit;
-use crate::guest::Devices;
+use super::Checkpoints;
 use crate::link::LinkError;
-use crate::role::primary::{Engine, Ports, Primary};
+use crate::role::primary::{Engine, Ports};
 use crate::wire::Header;
 
-impl<P: Ports> Primary<P> {
-    /// Whether a checkpoint may start before the ack of the one in flight.
-    pub(super) fn may_overlap(&self) -> bool {
-        self.policy.wants_overlap()
-            && self.policy.tuning().commit == Commit::Pipelined
-            // Sending a large epoch would delay the output of the first.
-            && !self.policy.is_large()
-            && self.output.may_overlap()
-            && self.peer.link().is_some_and(|link| link.confirmed)
-            && !self.pause_reasons.any()
-            && !self.lifecycle.is_halted()
-            && !self.is_leaving()
-    }
-
+impl<P: Ports> Checkpoints<'_, P> {
     /// Frees the staging area and the set of captured pages for the second checkpoint.
     pub(super) fn begin_overlap(&mut self) {
         self.store_delta_bases();
         // The secondary applies the first checkpoint before it accepts the second.
         self.peer.record_ack(self.capture.captured.count());
-        let capture = &mut self.capture;
-        std::mem::swap(&mut capture.captured, &mut capture.overlapped);
+        std::mem::swap(&mut self.capture.captured, &mut self.capture.overlapped);
     }
 
     /// Handles the ack of the earlier checkpoint. Returns false if only one is in flight.

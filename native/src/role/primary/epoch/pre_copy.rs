@@ -1,11 +1,11 @@
 //! Stages the dirty pages of a large epoch while the guest still runs. The pause then copies only the pages that have
 //! changed since.
 
-use super::Capture;
+use super::{Capture, Checkpoints, Pages};
 use crate::fault::{Fault, is_injected};
 use crate::guest::Memory;
 use crate::guest::dirty::Purpose;
-use crate::role::primary::{Engine, Failure, Ports, Primary};
+use crate::role::primary::{Engine, Failure, Ports};
 
 /// An epoch is large if it fills this fraction of the staging area. Copying a smaller one takes less time than QEMU's stop
 /// and save.
@@ -27,23 +27,23 @@ fn is_worthwhile(expected: usize, compared: usize, staging_pages: usize) -> bool
     expected >= staging_pages / LARGE_EPOCH_DIVISOR && compared <= expected * COMPARISONS_PER_COPY
 }
 
-impl<P: Ports> Primary<P> {
+impl<P: Ports> Checkpoints<'_, P> {
     /// Stages the running guest's dirty pages if the epoch is expected to be large.
     pub(super) fn pre_copy(&mut self, engine: &mut Engine<P>) -> Result<PreCopy, Failure> {
         let limit = self.capture.staging.pages();
         let expected = self.capture.last_pages.max(self.capture.pending.count());
-        if self.pause_reasons.any() || !is_worthwhile(expected, self.guest.compared_pages(), limit)
+        if self.guest.reasons().any()
+            || !is_worthwhile(expected, self.guest.vm.compared_pages(), limit)
         {
             return Ok(PreCopy::Skipped);
         }
-        if !self.scan_dirty_pages(engine, Purpose::Capture)? || self.capture.pending.count() > limit
-        {
+        if !self.scan(engine, Purpose::Capture)? || self.capture.pending.count() > limit {
             return Ok(PreCopy::Skipped);
         }
-        let capture = &mut self.capture;
+        let capture = &mut *self.capture;
         capture.captured.union_with(&capture.pending);
         capture.pending.clear();
-        capture.stage_captured(&mut self.guest, 0, limit);
+        capture.stage(&mut self.guest.vm, Pages::Captured, 0, limit);
         Ok(PreCopy::Staged)
     }
 }

@@ -1,76 +1,90 @@
 //! Encodes a captured checkpoint as the frames of one transaction and sends them.
 
+use std::time::{Duration, Instant};
+
 use super::encoding::since;
-use crate::control::messages::PausedFor;
+use super::{Checkpoints, Pages};
+use crate::disk::{DiskReplicas, Rest};
 use crate::fault::{Fault, is_injected};
-use crate::guest::Devices;
+use crate::guest::{Devices, GuestError};
 use crate::link::LinkError;
 use crate::release::Awaited;
-use crate::role::primary::{Engine, Fatal, PeerLink, Ports, Primary};
-use crate::wire::{CapturedRun, TransactionHeader};
+use crate::role::primary::{Engine, Ports};
+use crate::wire::TransactionHeader;
+
+/// Interval between progress reports while a disk read is blocked.
+const DISK_WAIT_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Queued bytes of an unfinished transaction that are worth a write of their own. Each write costs a system call, a TLS record
 /// and a wake-up of the secondary.
 const EARLY_WRITE_MIN_BYTES: usize = 4 << 10;
 
-/// Total number of pages in `runs`.
-pub fn pages_in(runs: &[CapturedRun]) -> usize {
-    runs.iter().map(|run| run.pages as usize).sum()
-}
-
-impl<P: Ports> Primary<P> {
+impl<P: Ports> Checkpoints<'_, P> {
     /// Selects the codec and allocates the encoder's buffers before the guest is paused.
     pub(super) fn prepare_sending(&mut self, engine: &Engine<P>) {
-        self.take_sample();
-        let codec = self.capture.costs.chooser.codec();
+        let chooser = &self.capture.costs.chooser;
         if let Some(link) = self.peer.sender() {
-            link.encoder().set_codec(codec);
+            if chooser.codec_to_probe().is_some() {
+                link.encoder().take_sample();
+            }
+            link.encoder().set_codec(chooser.codec());
         }
         self.reserve_parts(engine);
     }
 
     /// Reserves the memory needed to encode one chunk of pages with the current codec.
-    pub(in crate::role::primary) fn reserve_parts(&mut self, engine: &Engine<P>) {
+    pub fn reserve_parts(&mut self, engine: &Engine<P>) {
         if let Some(link) = self.peer.sender() {
             let pages = engine.sizes.initial_sync_chunk_pages;
             link.encoder().reserve_pages(pages);
         }
     }
 
-    /// Sends the pages that do not fit in the staging area while the guest is paused, which also limits its dirty rate.
-    /// Sends small chunks that fit in the reserved buffers. Returns the first unsent page, or `None` if all pages fit.
-    pub(super) fn send_excess(
+    /// Sends the rest of a disk resync while the guest is paused, ahead of the first checkpoint.
+    pub(super) fn send_remaining_disk_data(&mut self, engine: &Engine<P>) -> Result<(), LinkError> {
+        let mut began = Instant::now();
+        loop {
+            let rest = self.guest.disks().rest(DISK_WAIT_REPORT_INTERVAL);
+            match rest.map_err(LinkError::Copy)? {
+                Rest::Batch(contents) => {
+                    if let Some(link) = self.peer.sender() {
+                        link.encoder().disk_copy(self.guest.generation(), &contents);
+                    }
+                    self.peer.flush_all(engine, self.capture.staged())?;
+                    began = Instant::now();
+                }
+                // There is no replica to fail over to, so keep the guest paused until the disk responds.
+                Rest::Awaited => engine.shared_status.beat_at_disks(began.elapsed()),
+                Rest::Nothing => break,
+            }
+        }
+        engine.shared_status.beat();
+        self.guest.disks().end_sending();
+        Ok(())
+    }
+
+    /// Stages `pages` of the paused guest. Those that do not fit in the staging area pass through `encode` and are sent first,
+    /// which also limits the guest's dirty rate. They go in small chunks that fit in the reserved buffers.
+    pub fn stage_all(
         &mut self,
         engine: &Engine<P>,
-        awaited: Awaited,
-        opening: &TransactionHeader,
-    ) -> Result<Option<usize>, LinkError> {
-        let mut excess =
-            (self.capture.captured.count()).saturating_sub(self.capture.staging.pages());
-        if excess == 0 {
-            return Ok(None);
-        }
-        // On a slow link this pause is long, and the event loop publishes no status meanwhile.
-        (engine.shared_status).update(|status| status.paused_for = Some(PausedFor::Epoch));
-        // These pages are no longer staged when the ack arrives, so their delta bases cannot be updated.
-        if !is_injected(Fault::KeepBasesOfParts) {
-            self.capture.delta_cache.forget();
-        }
-        self.encode_begin(awaited, opening);
-        let mut from = 0;
+        pages: Pages,
+        mut encode: impl FnMut(&mut Self),
+    ) -> Result<(), LinkError> {
+        let (mut excess, mut from) = (self.capture.excess(pages), 0);
+        let chunk = engine.sizes.initial_sync_chunk_pages;
         while excess > 0
-            && let Some(next) = self.capture.stage_captured(
-                &mut self.guest,
-                from,
-                excess.min(engine.sizes.initial_sync_chunk_pages),
-            )
+            && let Some(next) =
+                (self.capture).stage(&mut self.guest.vm, pages, from, excess.min(chunk))
         {
-            self.encode_pages();
-            self.flush_link_now(engine)?;
-            excess -= pages_in(self.capture.staging.runs());
+            encode(self);
+            self.peer.flush_all(engine, self.capture.staged())?;
+            excess -= self.capture.staged_pages();
             from = next;
         }
-        Ok(Some(from))
+        let limit = self.capture.staging.pages();
+        self.capture.stage(&mut self.guest.vm, pages, from, limit);
+        Ok(())
     }
 
     pub(super) fn encode_begin(&mut self, awaited: Awaited, opening: &TransactionHeader) {
@@ -87,29 +101,29 @@ impl<P: Ports> Primary<P> {
             link.encoder().end_pages();
         }
         let began = engine.now();
-        let written =
-            |link: Option<&PeerLink<P>>| link.map_or(0, |link| link.outgoing.bytes_written());
-        let before = written(self.peer.link());
+        let before = self.peer.bytes_written();
         self.flush_early();
-        let bytes = written(self.peer.link()).saturating_sub(before);
-        self.capture
-            .costs
-            .written(bytes, since(began, engine.now()));
+        let bytes = self.peer.bytes_written() - before;
+        (self.capture.costs).written(bytes, since(began, engine.now()));
         if all {
             self.output.record_burst(began);
         }
+    }
+
+    pub fn flush(&mut self) {
+        self.peer.flush(self.capture.staged());
     }
 
     /// Sends the queued frames before a wait for QEMU, unless they are small enough to join the next write.
     pub(super) fn flush_early(&mut self) {
         let queued = (self.peer.link()).map_or(0, |link| link.outgoing.pending_bytes());
         if queued >= EARLY_WRITE_MIN_BYTES {
-            self.flush_link();
+            self.flush();
         }
     }
 
-    pub(super) fn encode_state(&mut self) -> Result<(), Fatal> {
-        let state = self.capture.read_device_state(&mut self.guest)?;
+    pub(super) fn encode_state(&mut self) -> Result<(), GuestError> {
+        let state = self.capture.staging.read_device_state(&mut self.guest.vm)?;
         if let Some(link) = self.peer.sender() {
             let mut encoder = link.encoder();
             encoder.device_state(
@@ -126,10 +140,10 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Encodes the commit frame. The secondary ignores a transaction without it.
-    pub(super) fn encode_commit(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
+    pub(super) fn encode_commit(&mut self, engine: &mut Engine<P>) -> Result<(), GuestError> {
         // End of file does not prove that the device state is complete: QEMU may have died while writing it.
         if !is_injected(Fault::CommitUnconfirmed) {
-            self.guest.confirm_state()?;
+            self.guest.vm.confirm_state()?;
         }
         if let Some(link) = self.peer.sender() {
             link.encoder().commit();

@@ -5,8 +5,7 @@ use std::time::Instant;
 use super::InitialSync;
 use crate::checkpoint::{Compression, DrainRate, EncodingSelector};
 use crate::role::primary::epoch::since;
-use crate::role::primary::{Engine, Ports, Primary};
-use crate::wire::Codec;
+use crate::role::primary::{Checkpoints, Engine, Ports};
 
 /// Cost estimates for the chunks of an initial sync.
 #[derive(Debug)]
@@ -43,38 +42,45 @@ impl ChunkCosts {
     }
 }
 
-impl<P: Ports> Primary<P> {
-    /// Sends the staged pages as one chunk of the initial sync.
-    pub(super) fn send_chunk(&mut self, engine: &Engine<P>) {
-        let (Some(InitialSync { chunks, .. }), Some(link)) =
-            (&mut self.initial_sync, self.peer.sender())
-        else {
-            return;
-        };
-        let (codec, trial) = (chunks.chooser.codec(), chunks.chooser.codec_to_probe());
-        let (body, runs) = (self.capture.staging().body(), self.capture.staging().runs());
-        let before = link.outgoing.bytes_encoded();
-        let mut encoder = link.encoder();
-        encoder.set_codec(codec);
-        if trial.is_some() {
-            encoder.take_sample();
+impl InitialSync {
+    /// Sends the staged pages as one chunk of the initial sync. Returns its size.
+    pub(super) fn send_chunk<P: Ports>(
+        &mut self,
+        engine: &Engine<P>,
+        parts: &mut Checkpoints<P>,
+    ) -> u64 {
+        let (before, trial) = (
+            parts.peer.bytes_encoded(),
+            self.chunks.chooser.codec_to_probe(),
+        );
+        if let Some(link) = parts.peer.sender() {
+            link.encoder().set_codec(self.chunks.chooser.codec());
+            if trial.is_some() {
+                link.encoder().take_sample();
+            }
         }
-        encoder.sync_pages(self.generation, self.output.acked_epoch() + 1, body, runs);
-        chunks.sent = Some((link.outgoing.bytes_encoded() - before, engine.now()));
-        self.flush_link();
-        self.benchmark_codec(engine, trial);
-    }
-
-    /// Benchmarks a codec while the link is busy.
-    fn benchmark_codec(&mut self, engine: &Engine<P>, trial: Option<Codec>) {
-        if let (Some(codec), Some(initial_sync), Some(link)) =
-            (trial, &mut self.initial_sync, self.peer.sender())
-        {
+        self.encode_pages(parts);
+        let bytes = parts.peer.bytes_encoded() - before;
+        self.chunks.sent = Some((bytes, engine.now()));
+        parts.flush();
+        // Benchmark the codec while the link is busy.
+        if let (Some(codec), Some(link)) = (trial, parts.peer.sender()) {
             let began = engine.now();
             if let Some((plain, packed)) = link.encoder().probe_codec(codec) {
-                let chooser = &mut initial_sync.chunks.chooser;
+                let chooser = &mut self.chunks.chooser;
                 chooser.record_probe(codec, plain, packed, since(began, engine.now()));
             }
+        }
+        bytes
+    }
+
+    /// Encodes the staged pages.
+    pub(super) fn encode_pages<P: Ports>(&mut self, parts: &mut Checkpoints<P>) {
+        self.sent_pages += parts.capture.staged_pages() as u64;
+        let (generation, epoch) = (parts.guest.generation(), parts.output.acked_epoch() + 1);
+        if let Some(link) = parts.peer.sender() {
+            let staging = parts.capture.staging();
+            (link.encoder()).sync_pages(generation, epoch, staging.body(), staging.runs());
         }
     }
 }

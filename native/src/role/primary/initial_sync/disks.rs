@@ -1,20 +1,15 @@
 //! Resynchronizes the secondary's disk replicas. The initial sync sends most disk data before it sends RAM.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use super::throttle::Round;
 use super::{InitialSync, as_f64};
-use crate::disk::{DiskReplicas, ReplicaBitmap, Rest};
-use crate::guest::Devices;
+use crate::disk::{DiskReplicas, ReplicaBitmap};
 use crate::limits::{COPY_REST_BYTES, PAGE_BYTES};
-use crate::link::LinkError;
 use crate::report;
-use crate::role::primary::{Engine, Failure, Ports, Primary};
+use crate::role::primary::{Checkpoints, Engine, Failure, Ports};
+use crate::wire::ControlKind;
 use crate::wire::disk_copies::encode_copies;
-use crate::wire::{ControlKind, FrameKind};
-
-/// Interval between progress reports while a disk read is blocked.
-const DISK_WAIT_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 impl InitialSync {
     /// Whether the amount of disk data that was pending at the start of the round has been sent.
@@ -43,12 +38,14 @@ impl InitialSync {
         self.disk_round_start = now;
         is_stalled.then_some(round)
     }
-}
 
-impl<P: Ports> Primary<P> {
     /// Sends the next disk batch, if one is ready. Returns whether the caller may send RAM in this iteration.
-    pub(super) fn send_disk_batch(&mut self, engine: &Engine<P>) -> Result<bool, Failure> {
-        let disks = self.guest.disks();
+    pub(super) fn send_disk_batch<P: Ports>(
+        &mut self,
+        engine: &Engine<P>,
+        parts: &mut Checkpoints<P>,
+    ) -> Result<bool, Failure> {
+        let (disks, generation) = (parts.guest.disks(), parts.guest.generation());
         if let Some(error) = disks.unreadable() {
             let why = format!(
                 "cannot build a replica: failed to read a guest disk: {}",
@@ -56,44 +53,43 @@ impl<P: Ports> Primary<P> {
             );
             return Err(Failure::Sync(why));
         }
-        let (Some(initial_sync), Some(link)) = (&mut self.initial_sync, self.peer.sender()) else {
-            return Ok(false);
-        };
         let Some(disk_pending) = disks.unsent_bytes() else {
-            initial_sync.awaits_disk_batch = true;
+            self.awaits_disk_batch = true;
             return Ok(false);
         };
         // The first checkpoint's output waits for the secondary to store everything before it, including long holes.
         let has_bulk = disk_pending > COPY_REST_BYTES;
         let is_bulk_phase = has_bulk || disks.unconfirmed_bytes() > COPY_REST_BYTES;
-        initial_sync.disk_pending = disk_pending;
-        initial_sync.disk_total_bytes = initial_sync.disk_total_bytes.max(disk_pending);
-        let stalled_round =
-            (has_bulk.then(|| initial_sync.stalled_disk_round(engine.now()))).flatten();
+        self.disk_pending = disk_pending;
+        self.disk_total_bytes = self.disk_total_bytes.max(disk_pending);
+        let stalled_round = (has_bulk.then(|| self.stalled_disk_round(engine.now()))).flatten();
         if let Some(copies) = disks.begun() {
             let payload = encode_copies(&copies);
-            link.encoder()
-                .control(ControlKind::DiskBegin, self.generation, 0, &payload);
+            parts
+                .peer
+                .queue(ControlKind::DiskBegin, generation, 0, &payload);
         }
         let now = engine.now();
-        if initial_sync.limit.due <= now
+        if self.next_send <= now
             && let Some(contents) = disks.next()
         {
-            initial_sync.awaits_disk_batch = false;
-            initial_sync.copied += contents.bytes();
+            self.awaits_disk_batch = false;
+            self.copied += contents.bytes();
             // The rate limit does not apply to the tail, which must catch up with the guest's writes.
             if is_bulk_phase {
-                initial_sync.limit.due = now + engine.tuning.resync_time(contents.charged() as u64);
+                self.next_send = now + engine.tuning.resync_time(contents.charged() as u64);
             }
-            link.encoder().disk_copy(self.generation, &contents);
-            self.flush_link();
+            if let Some(link) = parts.peer.sender() {
+                link.encoder().disk_copy(generation, &contents);
+            }
+            parts.flush();
             return Ok(false);
         }
-        initial_sync.awaits_disk_batch = is_bulk_phase;
+        self.awaits_disk_batch = is_bulk_phase;
         if let Some(round) = stalled_round {
             // A user who limits the resync rate gives the guest priority, so do not throttle it.
             let is_slowed = engine.tuning.resync_mib_per_s > 0;
-            let is_throttled = !is_slowed && initial_sync.convergence.increase_throttle(round);
+            let is_throttled = !is_slowed && self.convergence.increase_throttle(round);
             let speed = if is_slowed {
                 "the resync_rate limit"
             } else {
@@ -106,63 +102,29 @@ impl<P: Ports> Primary<P> {
             };
             engine.report_error(format!(
                 "guest disk writes exceed {speed} to {}; {then}",
-                self.peer_name()
+                parts.peer.name()
             ));
         }
         Ok(!is_bulk_phase)
     }
 
-    /// Sends the remaining disk data while the guest is paused, ahead of the first checkpoint.
-    pub(in crate::role::primary) fn send_remaining_disk_data(
-        &mut self,
-        engine: &Engine<P>,
-    ) -> Result<(), LinkError> {
-        let mut began = Instant::now();
-        loop {
-            let rest = self.guest.disks().rest(DISK_WAIT_REPORT_INTERVAL);
-            match rest.map_err(LinkError::Copy)? {
-                Rest::Batch(contents) => {
-                    if let Some(link) = self.peer.sender() {
-                        link.encoder().disk_copy(self.generation, &contents);
-                    }
-                    self.flush_link_now(engine)?;
-                    began = Instant::now();
-                }
-                // There is no replica to fail over to, so keep the guest paused until the disk responds.
-                Rest::Awaited => engine.shared_status.beat_at_disks(began.elapsed()),
-                Rest::Nothing => break,
-            }
+    /// Handles the dirty bitmap of one of the secondary's disk replicas. Returns false if no bitmap is expected.
+    pub fn add_dirty_bitmap(&mut self, disks: &impl DiskReplicas, marked: ReplicaBitmap) -> bool {
+        if self.marked.len() >= disks.copies() {
+            return false;
         }
-        engine.shared_status.beat();
-        self.guest.disks().end_sending();
-        Ok(())
-    }
-
-    /// Handles the dirty bitmap of one of the secondary's disk replicas.
-    pub(in crate::role::primary) fn handle_dirty_bitmap(
-        &mut self,
-        marked: Option<ReplicaBitmap>,
-    ) -> Result<(), LinkError> {
-        let copies = self.guest.disks().copies();
-        let initial_sync = self.initial_sync.as_mut();
-        let wanted = initial_sync.filter(|initial_sync| initial_sync.marked.len() < copies);
-        let (Some(initial_sync), Some(marked)) = (wanted, marked) else {
-            return Err(LinkError::UnexpectedFrame {
-                found: FrameKind::DiskMarks,
-                state: "no disk resync is waiting for a bitmap",
-            });
-        };
-        initial_sync.marked.push(marked);
-        if initial_sync.marked.len() == copies {
-            let marked = std::mem::take(&mut initial_sync.marked);
-            self.guest.disks().send(marked);
+        self.marked.push(marked);
+        if self.marked.len() == disks.copies() {
+            disks.send(std::mem::take(&mut self.marked));
         }
-        Ok(())
+        true
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::checkpoint::Compression;
 

@@ -2,17 +2,16 @@
 
 mod chunks;
 mod disks;
-mod rate_limit;
 mod test_restore;
 mod throttle;
 
 use std::time::{Duration, Instant};
 
 use self::chunks::ChunkCosts;
-use self::rate_limit::RateLimit;
 use self::test_restore::TestRestoreStage;
 use self::throttle::{Convergence, Round, THROTTLE_MAX_PERCENT, Throttle, Verdict};
-use super::{Engine, Failure, Ports, Primary};
+use super::epoch::Pages;
+use super::{Checkpoints, Engine, Failure, Ports};
 use crate::checkpoint::Compression;
 use crate::control::messages::SyncProgress;
 use crate::disk::{ReplicaBitmap, Storage};
@@ -21,7 +20,6 @@ use crate::guest::dirty::Purpose;
 use crate::guest::{Devices, Memory, SaveReadiness};
 use crate::limits::PAGE_BYTES;
 use crate::page_set::PageSet;
-use crate::wire::CapturedRun;
 
 /// Pre-copy ends when the remaining pages fit in this fraction (1/N) of the staging area.
 const REST_DIVISOR: usize = 4;
@@ -29,8 +27,9 @@ const REST_DIVISOR: usize = 4;
 const REWRITTEN_MAX: f64 = 0.9;
 
 /// An initial sync in progress.
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 #[derive(Debug)]
-pub(super) struct InitialSync {
+pub struct InitialSync {
     round: u32,
     /// First page of the next chunk.
     cursor: usize,
@@ -56,7 +55,10 @@ pub(super) struct InitialSync {
     copied: u64,
     /// Start of the current disk round.
     disk_round_start: Instant,
-    limit: RateLimit,
+    /// Earliest time for the next disk batch or chunk of RAM under `resync_rate`.
+    next_send: Instant,
+    /// `resync_rate` applies to RAM, because the rounds still shrink under it.
+    limits_ram: bool,
     /// No disk batch was ready. The disk reader wakes the event loop when it has one.
     awaits_disk_batch: bool,
     test_restore: TestRestoreStage,
@@ -77,7 +79,7 @@ struct RoundStart {
 
 impl InitialSync {
     /// `link_bytes` is the link's current byte count. Nothing is sent until the sync is admitted.
-    pub(super) fn new(
+    pub fn new(
         is_admitted: bool,
         staging_pages: usize,
         compression: Compression,
@@ -106,7 +108,8 @@ impl InitialSync {
             disk_total_bytes: 0,
             copied: 0,
             disk_round_start: now,
-            limit: RateLimit::new(now),
+            next_send: now,
+            limits_ram: true,
             awaits_disk_batch: false,
             test_restore: TestRestoreStage::NotStarted,
             chunks: ChunkCosts::new(compression),
@@ -114,44 +117,40 @@ impl InitialSync {
     }
 
     /// Allows sending. The supervisor has updated the persistent state.
-    pub(super) fn admit(&mut self) {
+    pub fn admit(&mut self) {
         self.is_admitted = true;
     }
 
     /// Whether pages may be sent. The replica's RAM must not change during the test restore.
-    pub(super) fn is_sending(&self) -> bool {
-        self.is_admitted && !matches!(self.test_restore, TestRestoreStage::Running { .. })
+    fn is_sending(&self) -> bool {
+        self.is_admitted && !self.awaits_test_restore()
     }
 
     /// Resumes pre-copy after a successful test restore.
-    pub(super) fn pass_test_restore(&mut self, link_bytes: u64, now: Instant) {
+    pub fn pass_test_restore(&mut self, link_bytes: u64, now: Instant) {
         self.test_restore = TestRestoreStage::Passed;
         self.convergence.interrupted();
         self.begin_round(link_bytes, now);
     }
 
     /// Discards the delay that was computed from the previous rate limit.
-    pub(super) fn retune(&mut self, now: Instant) {
-        self.limit.due = now;
+    pub fn retune(&mut self, now: Instant) {
+        self.next_send = now;
     }
 
     /// When to try sending next.
-    pub(super) fn next(&self, now: Instant) -> Option<Instant> {
+    pub fn next(&self, now: Instant) -> Option<Instant> {
         if !self.is_sending() {
             return None;
         }
         if self.awaits_disk_batch {
-            return (self.limit.due > now).then_some(self.limit.due);
+            return (self.next_send > now).then_some(self.next_send);
         }
-        Some(self.limit.due.max(now))
-    }
-
-    pub(super) fn note_sent(&mut self, runs: &[CapturedRun]) {
-        self.sent_pages += runs.iter().map(|run| u64::from(run.pages)).sum::<u64>();
+        Some(self.next_send.max(now))
     }
 
     /// Whether the throttle pauses the guest at `now`. The throttle is off during the test restore.
-    pub(super) fn throttles(&mut self, now: Instant) -> bool {
+    pub fn throttles(&mut self, now: Instant) -> bool {
         let percent = self.throttle_percent();
         self.throttle.is_paused(percent, now)
     }
@@ -165,17 +164,12 @@ impl InitialSync {
     }
 
     /// When the throttle next pauses or resumes the guest, if it is active.
-    pub(super) fn throttle_due(&self) -> Option<Instant> {
+    pub fn throttle_due(&self) -> Option<Instant> {
         (self.throttle_percent() > 0).then(|| self.throttle.due())
     }
 
     /// `disk_pending` is the number of disk bytes still to send.
-    pub(super) fn progress(
-        &self,
-        pending: &PageSet,
-        disk_pending: u64,
-        now: Instant,
-    ) -> SyncProgress {
+    pub fn progress(&self, pending: &PageSet, disk_pending: u64, now: Instant) -> SyncProgress {
         let total = pending.capacity() as u64 + self.disk_total_bytes / PAGE_BYTES as u64;
         let left = pending.count() as u64 + disk_pending / PAGE_BYTES as u64;
         let copied = self.disk_total_bytes.saturating_sub(disk_pending);
@@ -241,7 +235,7 @@ impl InitialSync {
                 left,
                 "the guest dirties memory faster than resync_rate allows; sending the rest without a limit"
             );
-            self.limit.covers_ram = false;
+            self.limits_ram = false;
             Verdict::Continue
         } else {
             self.convergence.evaluate(round, is_demoting)
@@ -270,134 +264,117 @@ impl InitialSync {
             disk_pending: self.disk_pending,
         };
     }
+
+    /// Sends the next chunk if the link is idle. After the last round, returns how long the guest has been stopping. The caller
+    /// must then take the first checkpoint.
+    pub fn advance<P: Ports>(
+        &mut self,
+        engine: &mut Engine<P>,
+        parts: &mut Checkpoints<P>,
+    ) -> Result<Option<Duration>, Failure> {
+        let must_wait = !parts.peer.is_idle()
+            || !self.is_sending()
+            // The disk writes of an earlier epoch are still being written back. The new replica would miss them.
+            || parts.output.is_writing_back()
+            // The first checkpoint would pause the guest until the disk recovers. A running guest can still serve clients or
+            // free space.
+            || parts.guest.disks().are_failing()
+            // The end of a round may save the guest.
+            || parts.guest.vm.delays_save();
+        if must_wait {
+            return Ok(None);
+        }
+        if !self.is_tracked && !is_injected(Fault::CaptureUntracked) {
+            // Enable tracking in steps, so that the event loop keeps handling the traffic of a large guest.
+            self.is_tracked = parts.guest.vm.track_more().map_err(Failure::Tracking)?;
+            return Ok(None);
+        }
+        self.chunks.drained(engine.now());
+        if !self.send_disk_batch(engine, parts)? {
+            return Ok(None);
+        }
+        // `resync_rate` does not apply to RAM while clients or a switchover wait for the replica.
+        let is_limited = engine.tuning.resync_mib_per_s > 0
+            && parts.output.is_solo()
+            && !parts.guest.lifecycle.is_demoting()
+            && self.limits_ram;
+        let (began, limit) = (engine.now(), engine.sizes.initial_sync_chunk_pages);
+        if !is_limited {
+            self.next_send = self.next_send.min(began);
+        } else if began < self.next_send {
+            return Ok(None);
+        }
+        let vm = &mut parts.guest.vm;
+        if let Some(next) = parts.capture.stage(vm, Pages::Pending, self.cursor, limit) {
+            parts.capture.mark_staged_sent();
+            self.cursor = next;
+            let bytes = self.send_chunk(engine, parts);
+            if is_limited {
+                self.next_send = began + engine.tuning.resync_time(bytes);
+                if parts.peer.is_idle() {
+                    // The delay must not count as transfer time.
+                    self.chunks.drained(engine.now());
+                }
+            }
+            return Ok(None);
+        }
+        if !self.has_copied() {
+            self.awaits_disk_batch = true;
+            return Ok(None);
+        }
+        self.finish_round(engine, parts, is_limited)
+    }
+
+    /// Scans for the pages of the next round, and decides whether there is one. If not, saves the guest: first for the test
+    /// restore, then for the first checkpoint.
+    fn finish_round<P: Ports>(
+        &mut self,
+        engine: &mut Engine<P>,
+        parts: &mut Checkpoints<P>,
+        is_limited: bool,
+    ) -> Result<Option<Duration>, Failure> {
+        if !parts.scan(engine, Purpose::Capture)? {
+            // The output buffer is nearly full. The next iteration pauses the guest.
+            return Ok(None);
+        }
+        let disk_pending = usize::try_from(self.disk_pending).unwrap_or(usize::MAX);
+        let left = parts.capture.pending().count() + disk_pending / PAGE_BYTES;
+        let (is_demoting, link_bytes) = (
+            parts.guest.lifecycle.is_demoting(),
+            parts.peer.bytes_encoded(),
+        );
+        match self.end_round(left, (is_demoting, is_limited), link_bytes, engine.now()) {
+            Verdict::Continue => return Ok(None),
+            Verdict::StopAndCopy => {}
+            Verdict::Abort => {
+                return Err(Failure::Sync(format!(
+                    "initial sync to {} does not converge with the guest throttled to {}%; use a faster link",
+                    parts.peer.name(),
+                    100 - THROTTLE_MAX_PERCENT
+                )));
+            }
+        }
+        let readiness = parts.prepare_save(engine).map_err(Failure::Save)?;
+        let SaveReadiness::Ready(stopping_for) = readiness else {
+            return Ok(None);
+        };
+        if self.test_restore == TestRestoreStage::NotStarted {
+            self.begin_test_restore(engine, parts, stopping_for)?;
+            return Ok(None);
+        }
+        tracing::info!(
+            rounds = self.round,
+            left,
+            sent = self.sent_pages,
+            elapsed = ?engine.now().saturating_duration_since(self.since),
+            "initial sync converged"
+        );
+        parts.capture.set_link_rate(self.chunks.ns_per_byte());
+        Ok(Some(stopping_for))
+    }
 }
 
 #[expect(clippy::cast_precision_loss, reason = "page counts are far below 2^52")]
 fn as_f64(pages: u64) -> f64 {
     pages as f64
-}
-
-impl<P: Ports> Primary<P> {
-    /// Sends the next chunk if the link is idle. After the last round, takes the first checkpoint.
-    pub(super) fn advance_initial_sync(&mut self, engine: &mut Engine<P>) -> Result<(), Failure> {
-        let (Some(initial_sync), Some(link)) = (&mut self.initial_sync, self.peer.sender()) else {
-            return Ok(());
-        };
-        if !link.outgoing.is_empty() || !initial_sync.is_sending() {
-            return Ok(());
-        }
-        if self.output.is_writing_back() {
-            // The disk writes of an earlier epoch are still being written back. The new replica would miss them.
-            return Ok(());
-        }
-        if self.guest.disks().are_failing() {
-            // The first checkpoint would pause the guest until the disk recovers. A running guest can still serve
-            // clients or free space.
-            return Ok(());
-        }
-        if self.guest.delays_save() {
-            // The end of a round may save the guest.
-            return Ok(());
-        }
-        if !initial_sync.is_tracked && !is_injected(Fault::CaptureUntracked) {
-            // Enable tracking in steps, so that the event loop keeps handling the traffic of a large guest.
-            initial_sync.is_tracked = self.guest.track_more().map_err(Failure::Tracking)?;
-            return Ok(());
-        }
-        initial_sync.chunks.drained(engine.now());
-        if !self.send_disk_batch(engine)? {
-            return Ok(());
-        }
-        let is_limited = self.limits_ram_rate(engine);
-        let Some(initial_sync) = &mut self.initial_sync else {
-            return Ok(());
-        };
-        let began = engine.now();
-        if !is_limited {
-            initial_sync.limit.due = initial_sync.limit.due.min(began);
-        } else if began < initial_sync.limit.due {
-            return Ok(());
-        }
-        if let Some(next) = self.capture.stage_pending(
-            &mut self.guest,
-            initial_sync.cursor,
-            engine.sizes.initial_sync_chunk_pages,
-        ) {
-            self.capture.mark_staged_sent();
-            initial_sync.note_sent(self.capture.staging().runs());
-            initial_sync.cursor = next;
-            let before = self.encoded_bytes();
-            self.send_chunk(engine);
-            if is_limited {
-                self.delay_next_chunk(engine, began, before);
-            }
-            return Ok(());
-        }
-        if !initial_sync.has_copied() {
-            initial_sync.awaits_disk_batch = true;
-            return Ok(());
-        }
-        self.finish_round(engine, is_limited)
-    }
-
-    /// Scans for the pages of the next round, and decides whether there is one.
-    fn finish_round(&mut self, engine: &mut Engine<P>, is_limited: bool) -> Result<(), Failure> {
-        if !self.scan_dirty_pages(engine, Purpose::Capture)? {
-            // The output buffer is nearly full. The next iteration pauses the guest.
-            return Ok(());
-        }
-        let (Some(initial_sync), Some(link)) = (&mut self.initial_sync, self.peer.sender()) else {
-            return Ok(());
-        };
-        let disk_pending = usize::try_from(initial_sync.disk_pending).unwrap_or(usize::MAX);
-        let left = self.capture.pending().count() + disk_pending / PAGE_BYTES;
-        let is_demoting = self.demotion.is_some();
-        let now = engine.now();
-        match initial_sync.end_round(
-            left,
-            (is_demoting, is_limited),
-            link.outgoing.bytes_encoded(),
-            now,
-        ) {
-            Verdict::Continue => Ok(()),
-            Verdict::StopAndCopy => match self.prepare_save(engine) {
-                Ok(SaveReadiness::Ready(stopping_for)) => {
-                    self.stop_and_copy(engine, left, stopping_for)
-                }
-                Ok(SaveReadiness::Postponed) => Ok(()),
-                Err(error) => Err(Failure::Save(error)),
-            },
-            Verdict::Abort => {
-                let why = format!(
-                    "initial sync to {} does not converge with the guest throttled to {}%; use a faster link",
-                    self.peer_name(),
-                    100 - THROTTLE_MAX_PERCENT
-                );
-                Err(Failure::Sync(why))
-            }
-        }
-    }
-
-    /// Saves the guest with `left` pages remaining: first for the test restore, then for the first checkpoint.
-    fn stop_and_copy(
-        &mut self,
-        engine: &mut Engine<P>,
-        left: usize,
-        stopping_for: Duration,
-    ) -> Result<(), Failure> {
-        let is_tested = |sync: &mut InitialSync| sync.test_restore != TestRestoreStage::NotStarted;
-        let Some(initial_sync) = self.initial_sync.take_if(is_tested) else {
-            return self.begin_test_restore(engine, stopping_for);
-        };
-        tracing::info!(
-            rounds = initial_sync.round,
-            left,
-            sent = initial_sync.sent_pages,
-            elapsed = ?engine.now().saturating_duration_since(initial_sync.since),
-            "initial sync converged"
-        );
-        self.capture
-            .set_link_rate(initial_sync.chunks.ns_per_byte());
-        self.first_checkpoint(engine, stopping_for)
-    }
 }

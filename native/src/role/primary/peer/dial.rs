@@ -3,113 +3,135 @@
 //! In the second case, the old link stays in use until the secondary accepts the new one. Both sides then handle the
 //! replacement like a reconnection, so the replica is kept.
 
-use crate::control::State;
+use std::time::Duration;
+
+use super::Peer;
+use super::ack_timeout::AckTimeout;
+use super::dial_errors::DialErrors;
+use crate::fault::{Fault, is_injected};
 use crate::guest::Vm;
 use crate::limits::{RELINK_PAUSE, WRONG_PEER_BACKOFF};
 use crate::link::{Dial, DialError};
 use crate::report;
-use crate::role::primary::{Engine, Failure, Mode, Ports, Primary};
+use crate::role::primary::{Engine, Execution, OutputCommit, PeerLink, Ports};
 use crate::spec::Machine;
 use crate::wire::limits::{PROTOCOL_MAX, PROTOCOL_MIN, PROTOCOL_TPM};
 use crate::wire::{Hello, HelloRole, RefuseCode, Welcome};
 
-impl<P: Ports> Primary<P> {
-    pub(super) fn dial_if_due(&mut self, engine: &mut Engine<P>) {
-        let is_linked = self.peer.link.is_some();
+/// A connection that the secondary has accepted.
+pub struct Accepted<P: Ports> {
+    link: PeerLink<P>,
+    welcome: Welcome,
+    /// The revision of the link settings with which it was dialed.
+    revision: u64,
+}
+
+impl<P: Ports> Peer<P> {
+    /// Whether a connection attempt is in progress.
+    pub fn is_dialing(&self) -> bool {
+        self.dialing.is_some()
+    }
+
+    /// Discards the result of the connection attempt in progress.
+    pub fn abandon_dial(&mut self) {
+        self.dialing = None;
+    }
+
+    /// Suspends dialing. Only a solo primary moves on to another peer.
+    pub fn back_off(&mut self, engine: &Engine<P>, output: &OutputCommit, time: Duration) {
+        let solo = may_dial_others(output);
+        (self.reconnect).back_off(engine.now() + time, &engine.spec.peers, solo);
+    }
+
+    /// Whether there is no link, and every eligible peer has been dialed without success.
+    pub fn is_unreachable(&self, engine: &Engine<P>, output: &OutputCommit) -> bool {
+        let solo = may_dial_others(output);
+        self.link.is_none() && self.reconnect.attempts_exhausted(&engine.spec.peers, solo)
+    }
+
+    pub fn dial_if_due(
+        &mut self,
+        engine: &mut Engine<P>,
+        guest: &Execution<P>,
+        output: &OutputCommit,
+        may_replace_link: bool,
+    ) {
+        let is_linked = self.link.is_some();
         let is_due = if is_linked {
-            engine.link_revisions.is_link_stale() && self.may_replace_link(engine)
+            engine.link_revisions.is_link_stale()
+                && may_replace_link
+                && self.relink_after.is_none_or(|after| engine.now() >= after)
         } else {
-            self.wants_link() && !self.peer.reconnect.must_wait(engine.now())
+            wants_link(output) && !self.reconnect.must_wait(engine.now())
         };
         if !is_due || engine.dialer.is_busy() {
             return;
         }
-        let solo = !is_linked && self.may_dial_others();
-        if let Some(peer) = self.peer.reconnect.select(&engine.spec.peers, solo) {
-            self.peer.dialing = Some(engine.link_revisions.configured);
-            let hello = self.hello(engine);
+        let solo = !is_linked && may_dial_others(output);
+        if let Some(peer) = self.reconnect.select(&engine.spec.peers, solo) {
+            self.dialing = Some(engine.link_revisions.configured);
+            let hello = hello(engine, guest, output);
             engine.dialer.dial(&engine.spec, &peer, hello);
         }
     }
 
-    fn wants_link(&self) -> bool {
-        matches!(self.output.mode(), Mode::Solo(_) | Mode::Replicated)
-    }
-
-    /// A replacement would restart an initial sync, and disturb a switchover or a shutdown.
-    fn may_replace_link(&self, engine: &Engine<P>) -> bool {
-        self.state().1 == State::Protected
-            && self.initial_sync.is_none()
-            && self.demotion.is_none()
-            && !self.lifecycle.is_halted()
-            && !self.lifecycle.is_shutting_down()
-            && (self.peer.relink_after).is_none_or(|after| engine.now() >= after)
-    }
-
-    fn hello(&self, engine: &Engine<P>) -> Hello {
-        Hello {
-            protocol: oldest_protocol(&engine.spec.machine),
-            protocol_max: Some(PROTOCOL_MAX),
-            resource: engine.spec.resource.clone(),
-            vm_uuid: engine.spec.machine.uuid,
-            node: engine.spec.node.clone(),
-            engine_id: engine.id,
-            engine_version: env!("CARGO_PKG_VERSION").to_owned(),
-            role: HelloRole::Primary,
-            generation: self.generation,
-            acked_epoch: self.output.acked_epoch(),
-            fingerprint: self.fingerprint.clone(),
-            kernel: Some(engine.kernel.clone()),
-            cpu: self.guest.cpu().map(|cpu| cpu.properties().clone()),
-        }
-    }
-
-    pub(super) fn take_dial_result(&mut self, engine: &mut Engine<P>) -> Result<(), Failure> {
+    /// Returns the new connection if the attempt in progress has succeeded.
+    pub fn take_dial_result(
+        &mut self,
+        engine: &mut Engine<P>,
+        output: &OutputCommit,
+    ) -> Option<Accepted<P>> {
         if !engine.dialer.is_busy() {
-            return Ok(());
+            return None;
         }
-        let Some(result) = engine.dialer.result() else {
-            return Ok(());
-        };
+        let result = engine.dialer.result()?;
         // Discard an attempt that this engine began before it last became primary.
-        let Some(revision) = self.peer.dialing.take() else {
-            return Ok(());
+        let revision = self.dialing.take()?;
+        let message = match result {
+            Err(error) => explain(self.name(), &error, &engine.spec.machine),
+            // The mode may have changed since dialing started.
+            Ok(_) if !wants_link(output) => return None,
+            Ok((link, welcome)) => match self.problem_with(&welcome) {
+                None => {
+                    return Some(Accepted {
+                        link,
+                        welcome,
+                        revision,
+                    });
+                }
+                Some(problem) if self.link.is_some() => problem,
+                Some(problem) => {
+                    engine.report_error(problem);
+                    // An immediate retry would reach the same node.
+                    self.back_off(engine, output, WRONG_PEER_BACKOFF);
+                    return None;
+                }
+            },
         };
-        let (link, welcome) = match result {
-            Ok(connected) => connected,
-            Err(error) => {
-                let message = explain(self.peer_name(), &error, &engine.spec.machine);
-                self.note_dial_failure(engine, message);
-                return Ok(());
-            }
-        };
-        // The mode may have changed since dialing started.
-        if !self.wants_link() {
-            return Ok(());
+        self.note_dial_failure(engine, output, message);
+        None
+    }
+
+    /// Starts to use a new connection. The previous link must be closed.
+    pub fn connect(&mut self, engine: &Engine<P>, accepted: Accepted<P>) -> Welcome {
+        let welcome = accepted.welcome;
+        if engine.link_revisions.established.get() != accepted.revision {
+            (engine.shared_status).update(|status| status.last_error = None);
         }
-        if let Some(problem) = self.problem_with(&welcome) {
-            if self.peer.link.is_some() {
-                self.note_dial_failure(engine, problem);
-                return Ok(());
-            }
-            engine.report_error(problem);
-            // An immediate retry would reach the same node.
-            let (until, solo) = (engine.now() + WRONG_PEER_BACKOFF, self.may_dial_others());
-            self.peer.back_off(until, &engine.spec.peers, solo);
-            return Ok(());
-        }
-        self.close_link(engine, None);
-        if engine.link_revisions.established.get() != revision {
-            engine
-                .shared_status
-                .update(|status| status.last_error = None);
-        }
-        engine.note_established(revision);
-        self.on_connected(engine, link, &welcome)
+        engine.note_established(accepted.revision);
+        self.reconnect.connected();
+        self.kernel.clone_from(&welcome.kernel);
+        self.dial_errors = DialErrors::default();
+        self.changes_sent = 0;
+        engine.publish_rdma(&accepted.link);
+        self.link = Some(accepted.link.with_protocol(welcome.protocol));
+        self.ack_timeout = AckTimeout::default();
+        engine.publish_peer(true, Some(&welcome.node), Some(welcome.engine_id));
+        welcome
     }
 
     fn problem_with(&self, welcome: &Welcome) -> Option<String> {
-        let (expected, Welcome { node, protocol, .. }) = (self.peer_name(), welcome);
+        let (expected, Welcome { node, protocol, .. }) = (self.name(), welcome);
         if node != expected {
             return Some(format!(
                 "dialed {expected} but reached {node}; check the sync addresses"
@@ -119,18 +141,50 @@ impl<P: Ports> Primary<P> {
             .then(|| format!("{expected} selected unsupported protocol version {protocol}"))
     }
 
-    fn note_dial_failure(&mut self, engine: &Engine<P>, mut message: String) {
+    fn note_dial_failure(
+        &mut self,
+        engine: &Engine<P>,
+        output: &OutputCommit,
+        mut message: String,
+    ) {
         let now = engine.now();
-        if self.peer.link.is_some() {
+        if self.link.is_some() {
             message.insert_str(0, "the link keeps its previous settings: ");
-            self.peer.relink_after = Some(now + RELINK_PAUSE);
+            self.relink_after = Some(now + RELINK_PAUSE);
         } else {
-            let solo = self.may_dial_others();
-            self.peer.reconnect.failed(&engine.spec.peers, solo);
+            let solo = may_dial_others(output);
+            self.reconnect.failed(&engine.spec.peers, solo);
         }
-        if self.peer.dial_errors.note(&message, now) {
+        if self.dial_errors.note(&message, now) {
             engine.report_error(message);
         }
+    }
+}
+
+fn wants_link(output: &OutputCommit) -> bool {
+    output.is_solo() || output.is_replicated()
+}
+
+/// Whether other peers may be dialed. This requires that no replica of this generation can exist.
+fn may_dial_others(output: &OutputCommit) -> bool {
+    output.is_solo() || is_injected(Fault::DialOtherPeers)
+}
+
+fn hello<P: Ports>(engine: &Engine<P>, guest: &Execution<P>, output: &OutputCommit) -> Hello {
+    Hello {
+        protocol: oldest_protocol(&engine.spec.machine),
+        protocol_max: Some(PROTOCOL_MAX),
+        resource: engine.spec.resource.clone(),
+        vm_uuid: engine.spec.machine.uuid,
+        node: engine.spec.node.clone(),
+        engine_id: engine.id,
+        engine_version: env!("CARGO_PKG_VERSION").to_owned(),
+        role: HelloRole::Primary,
+        generation: guest.generation(),
+        acked_epoch: output.acked_epoch(),
+        fingerprint: guest.fingerprint.clone(),
+        kernel: Some(engine.kernel.clone()),
+        cpu: guest.vm.cpu().map(|cpu| cpu.properties().clone()),
     }
 }
 

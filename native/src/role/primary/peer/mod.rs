@@ -1,23 +1,31 @@
-//! The connection to the secondary, and what is known about its replica.
+//! The connection to the secondary, and what is known about its replica. This part returns or records a failure of the link,
+//! and its caller closes the link.
 
 mod ack_timeout;
 mod changes;
-mod connection;
 mod dial;
 mod dial_errors;
 mod reconnect;
+mod transfer;
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use uuid::Uuid;
 
 use self::ack_timeout::AckTimeout;
 use self::dial_errors::DialErrors;
 use self::reconnect::Reconnect;
-use super::{PeerLink, Ports};
+use super::{Engine, Execution, OutputCommit, PeerLink, Ports};
+use crate::control::Event;
+use crate::fault::{Fault, is_injected};
+use crate::limits::PEER_QUIET;
 use crate::link::LinkError;
 use crate::release::PeerOutdated;
 use crate::spec;
+use crate::wire::{Header, Welcome};
+
+/// Interval at which the `PeerOutdated` event is repeated until the supervisor acts on it.
+const REPEAT_OUTDATED_EVERY: Duration = Duration::from_secs(1);
 
 /// The complete replica that the former primary retains after a role reversal.
 pub struct PeerReplica<P: Ports> {
@@ -34,7 +42,7 @@ pub struct PeerReplica<P: Ports> {
 }
 
 /// The primary's view of its secondary.
-pub(super) struct Peer<P: Ports> {
+pub struct Peer<P: Ports> {
     link: Option<PeerLink<P>>,
     /// The error of a failed write, until the event loop closes the link.
     failure: Option<LinkError>,
@@ -50,24 +58,15 @@ pub(super) struct Peer<P: Ports> {
     replica_holder: Option<Uuid>,
     /// The secondary's outdate notice, until it is used or invalidated.
     outdated: Option<PeerOutdated>,
+    last_outdated_event: Instant,
     dial_errors: DialErrors,
     /// The revision of the change record that has been sent on the current link.
     changes_sent: u64,
 }
 
 impl<P: Ports> Peer<P> {
-    /// Whether a connection attempt is in progress.
-    pub(super) fn is_dialing(&self) -> bool {
-        self.dialing.is_some()
-    }
-
-    /// Discards the result of the connection attempt in progress.
-    pub(super) fn abandon_dial(&mut self) {
-        self.dialing = None;
-    }
-
     /// Starts disconnected.
-    pub(super) fn new() -> Self {
+    pub fn new(now: Instant) -> Self {
         Self {
             link: None,
             failure: None,
@@ -78,81 +77,124 @@ impl<P: Ports> Peer<P> {
             kernel: None,
             replica_holder: None,
             outdated: None,
+            last_outdated_event: now,
             dial_errors: DialErrors::default(),
             changes_sent: 0,
         }
     }
 
     /// Adopts the former primary as the secondary after a role reversal.
-    pub(super) fn adopt(&mut self, peers: &[spec::Peer], kept: PeerReplica<P>) {
+    pub fn adopt(&mut self, peers: &[spec::Peer], kept: PeerReplica<P>) {
         self.replica_holder = Some(kept.holder);
         self.reconnect = Reconnect::with_holder(kept.node, peers);
         (self.link, self.kernel) = (kept.link, kept.kernel);
     }
 
-    pub(super) fn link(&self) -> Option<&PeerLink<P>> {
+    /// Name of the peer node that is connected or is being dialed.
+    pub fn name(&self) -> &str {
+        self.reconnect.node()
+    }
+
+    pub fn link(&self) -> Option<&PeerLink<P>> {
         self.link.as_ref()
     }
 
-    /// The link, unless a write has failed on it.
-    pub(super) fn sender(&mut self) -> Option<&mut PeerLink<P>> {
-        self.link.as_mut().filter(|_| self.failure.is_none())
-    }
-
-    /// Whether a write has failed on a link that is not closed yet.
-    pub(super) fn has_failed(&self) -> bool {
-        self.failure.is_some()
-    }
-
-    /// Whether the link works and has no queued frames.
-    pub(super) fn is_idle(&self) -> bool {
-        !self.has_failed() && self.link().is_some_and(|link| link.outgoing.is_empty())
-    }
-
     /// Removes the link, to close it or to pass it to the secondary role.
-    pub(super) fn take_link(&mut self) -> Option<PeerLink<P>> {
+    pub fn take_link(&mut self) -> Option<PeerLink<P>> {
         self.failure = None;
         self.link.take()
     }
 
     /// Whether the secondary has confirmed a complete replica on the current link.
-    pub(super) fn is_confirmed(&self) -> bool {
+    pub fn is_confirmed(&self) -> bool {
         self.link().is_some_and(|link| link.confirmed)
     }
 
-    pub(super) fn kernel(&self) -> Option<&str> {
+    /// Records an ack. Returns true if it is the first on the current link.
+    pub fn confirm(&mut self) -> bool {
+        (self.link.as_mut()).is_some_and(|link| !std::mem::replace(&mut link.confirmed, true))
+    }
+
+    pub fn is_silent(&self) -> bool {
+        self.link().is_some_and(|link| link.silence() >= PEER_QUIET)
+    }
+
+    pub fn kernel(&self) -> Option<&str> {
         self.kernel.as_deref()
     }
 
-    pub(super) fn replica_holder(&self) -> Option<Uuid> {
+    pub fn replica_holder(&self) -> Option<Uuid> {
         self.replica_holder
     }
 
     /// Forces an initial sync on the next connection.
-    pub(super) fn forget_replica(&mut self) {
+    pub fn forget_replica(&mut self) {
         self.replica_holder = None;
     }
 
-    pub(super) fn outdated(&self) -> Option<PeerOutdated> {
+    /// Returns the secondary's last epoch if replication can continue from it without an initial sync.
+    pub fn epoch_to_continue(
+        &self,
+        engine: &Engine<P>,
+        guest: &Execution<P>,
+        output: &OutputCommit,
+        welcome: &Welcome,
+    ) -> Option<u64> {
+        let replica = welcome.replica.as_ref()?;
+        let ours = output.is_replicated()
+            && self.replica_holder == Some(welcome.engine_id)
+            && replica.primary_engine_id == engine.id
+            && replica.generation == guest.generation()
+            // The epoch was unbounded during shutdown. It may exceed the secondary's transaction size limit.
+            && !(guest.lifecycle.is_shutting_down() && guest.policy.is_large());
+        // The secondary is up to two epochs ahead if their acks were lost. Their output is released with the next epoch.
+        let acked = output.acked_epoch();
+        (ours && (acked..=acked + 2).contains(&replica.epoch)).then_some(replica.epoch)
+    }
+
+    /// Records that the engine `holder` is about to receive a new replica.
+    pub fn begin_replica(&mut self, holder: Uuid) {
+        self.replica_holder = Some(holder);
+        if !is_injected(Fault::StaleOutdateNotice) {
+            self.outdated = None;
+        }
+    }
+
+    /// Handles an outdate notice: the secondary will never resume this generation.
+    pub fn note_outdated(&mut self, header: &Header, generation: u64, output: &OutputCommit) {
+        tracing::info!(
+            generation = header.generation,
+            "the secondary is stopping and has marked its replica outdated"
+        );
+        let proof = PeerOutdated::from_frame(header, generation);
+        self.outdated = proof.filter(|_| output.is_replicated()).or(self.outdated);
+    }
+
+    /// Tells the supervisor of an outdate notice that permits solo mode. Returns false if there is none.
+    pub fn report_outdated(&self, engine: &Engine<P>, output: &OutputCommit) -> bool {
+        let Some(proof) = self.outdated.filter(|_| output.is_replicated()) else {
+            return false;
+        };
+        let generation = proof.generation();
+        engine.events.send(Event::PeerOutdated { generation });
+        true
+    }
+
+    /// Repeats that event, because a restarted supervisor may have missed it.
+    pub fn repeat_outdated(&mut self, engine: &Engine<P>, output: &OutputCommit) {
+        let now = engine.now();
+        if now >= self.last_outdated_event + REPEAT_OUTDATED_EVERY
+            && self.report_outdated(engine, output)
+        {
+            self.last_outdated_event = now;
+        }
+    }
+
+    pub fn outdated(&self) -> Option<PeerOutdated> {
         self.outdated
     }
 
-    pub(super) fn clear_outdated(&mut self) {
+    pub fn clear_outdated(&mut self) {
         self.outdated = None;
-    }
-
-    /// Records that the secondary has started to apply `pages` pages.
-    pub(super) fn record_ack(&mut self, pages: usize) {
-        self.ack_timeout.acked(pages);
-    }
-
-    /// Suspends dialing. Only a `solo` primary moves on to another peer.
-    pub(super) fn back_off(&mut self, until: Instant, peers: &[spec::Peer], solo: bool) {
-        self.reconnect.back_off(until, peers, solo);
-    }
-
-    /// Whether every eligible peer has been dialed without success.
-    pub(super) fn attempts_exhausted(&self, peers: &[spec::Peer], solo: bool) -> bool {
-        self.reconnect.attempts_exhausted(peers, solo)
     }
 }

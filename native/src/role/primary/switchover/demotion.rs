@@ -2,15 +2,12 @@
 
 use std::time::Instant;
 
-use super::role_reversal::RoleReversal;
+use super::role_reversal::{RetainedReplica, RoleReversal};
 use crate::control::messages::GuestState;
 use crate::control::{DemoteOutcome, ErrorCode, ReplyHandle, Role, State};
 use crate::disk::Storage;
-use crate::guest::{Devices, RunControl};
-use crate::limits::{FORWARD_TIMEOUT, PACKETS_PER_TURN};
-use crate::link::{Link, LinkError, Transport};
-use crate::role::primary::{Engine, Fatal, Mode, Next, Ports, Primary, Ready, RoleStatus};
-use crate::wire::{ControlKind, FrameKind, Header};
+use crate::role::primary::{Engine, Execution, Mode, OutputCommit, Peer, Ports, RoleStatus};
+use crate::wire::ControlKind;
 
 /// Progress of a demotion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,12 +23,28 @@ enum Stage {
     Unknown,
 }
 
+/// What a demotion needs next.
+#[derive(Debug, Clone, Copy)]
+pub enum Action {
+    Wait,
+    /// Offer the guest to the secondary.
+    Offer,
+    /// Close the link, because the offer has no answer in time.
+    CloseLink,
+    /// The secondary has the guest.
+    HandOver,
+    /// Pause the guest, because no peer can take it. A later promote resumes it.
+    Park,
+    /// Discard the local guest. The cluster decides whether another node resumes it.
+    Discard,
+}
+
 /// A demote command in progress.
 pub struct Demotion<P: Ports> {
-    reply: Option<ReplyHandle>,
-    pub deadline: Instant,
+    pub reply: ReplyHandle,
+    deadline: Instant,
     stage: Stage,
-    pub role_reversal: RoleReversal<P::Standby>,
+    pub role_reversal: RoleReversal<P>,
 }
 
 /// Status after a demotion that leaves no replica on this host.
@@ -47,7 +60,7 @@ impl<P: Ports> Demotion<P> {
     /// With `swap_generation`, attempts a role reversal in which the target starts that generation.
     pub fn new(reply: ReplyHandle, deadline: Instant, swap_generation: Option<u64>) -> Self {
         Self {
-            reply: Some(reply),
+            reply,
             deadline,
             stage: Stage::Waiting,
             role_reversal: swap_generation.map_or(RoleReversal::Off, |generation| {
@@ -65,228 +78,144 @@ impl<P: Ports> Demotion<P> {
     /// Replaces the reply handle and deadline with those of a newer command.
     pub fn supersede(&mut self, reply: ReplyHandle, deadline: Instant) {
         self.deadline = deadline;
-        if let Some(earlier) = self.reply.replace(reply) {
-            earlier.error(ErrorCode::WrongRole, "superseded by a newer demote command");
-        }
-    }
-
-    fn answer(&mut self, outcome: DemoteOutcome) {
-        if let Some(reply) = self.reply.take() {
-            reply.demoted(outcome);
-        }
-    }
-}
-
-impl<P: Ports> Primary<P> {
-    /// Advances the demotion. Returns the next role once the guest has left this host.
-    pub(in crate::role::primary) fn advance_demotion(
-        &mut self,
-        engine: &mut Engine<P>,
-    ) -> Result<Option<Next<P>>, Fatal> {
-        self.prepare_role_reversal(engine);
-        let Some(demotion) = &self.demotion else {
-            return Ok(None);
-        };
-        let late = engine.now() >= demotion.deadline;
-        match (demotion.stage, self.output.mode()) {
-            (Stage::Accepted, _) => {
-                if let Some(next) = self.retain_replica(engine) {
-                    return Ok(Some(next));
-                }
-                self.report_demoted(engine, DemoteOutcome::HandedOver, EMPTY_SECONDARY);
-                self.forwarding_until = Some(engine.now() + FORWARD_TIMEOUT);
-                Ok(None)
-            }
-            // The secondary has every acknowledged epoch, and no later output was released. Only the secondary may
-            // resume.
-            (Stage::Unknown, _) | (_, Mode::Ended) => Ok(Some(self.discard(engine))),
-            (Stage::Waiting, Mode::Solo(_)) if late || self.is_alone(engine) => {
-                self.park(engine)?;
-                Ok(None)
-            }
-            (Stage::Offered, _) if late => {
-                self.close_link(engine, None);
-                self.advance_demotion(engine)
-            }
-            (Stage::Waiting, Mode::Replicated) if late => Ok(Some(self.discard(engine))),
-            (Stage::Waiting, Mode::Replicated)
-                if self.lifecycle.is_final_released() && self.is_ready_for_checkpoint() =>
-            {
-                self.offer();
-                Ok(None)
-            }
-            _ => Ok(None),
-        }
-    }
-
-    /// Whether the next checkpoint must halt the guest for a demotion.
-    pub(in crate::role::primary) fn is_leaving(&self) -> bool {
-        (self.demotion.as_ref()).is_some_and(|demotion| !demotion.role_reversal.is_pending())
-    }
-
-    /// Whether no peer is reachable.
-    fn is_alone(&self, engine: &Engine<P>) -> bool {
-        self.peer.link().is_none()
-            && self
-                .peer
-                .attempts_exhausted(&engine.spec.peers, self.may_dial_others())
-    }
-
-    /// Offers the guest to the secondary. The final checkpoint is acknowledged and its output released.
-    fn offer(&mut self) {
-        // Close the disks before the target writes to them. All writes are durable.
-        self.guest.disks().close();
-        if let (Some(demotion), Some(link)) = (&mut self.demotion, self.peer.sender()) {
-            demotion.stage = Stage::Offered;
-            let keeps = demotion.role_reversal.generation().map(u64::to_le_bytes);
-            link.encoder().control(
-                ControlKind::Handover,
-                self.generation,
-                self.output.acked_epoch(),
-                keeps.as_ref().map_or(&[], |generation| &generation[..]),
-            );
-        }
-        self.flush_link();
-    }
-
-    pub(in crate::role::primary) fn handle_handover_ack(
-        &mut self,
-        header: &Header,
-    ) -> Result<(), LinkError> {
-        match &mut self.demotion {
-            Some(demotion)
-                if demotion.stage == Stage::Offered
-                    && header.generation == self.generation
-                    && header.epoch == self.output.acked_epoch() =>
-            {
-                demotion.stage = Stage::Accepted;
-                Ok(())
-            }
-            _ => Err(LinkError::UnexpectedFrame {
-                found: FrameKind::HandoverAck,
-                state: "no guest was offered",
-            }),
-        }
+        let earlier = std::mem::replace(&mut self.reply, reply);
+        earlier.error(ErrorCode::WrongRole, "superseded by a newer demote command");
     }
 
     /// Whether the secondary may have received the offer.
-    pub(in crate::role::primary) fn is_offered(&self) -> bool {
-        (self.demotion.as_ref()).is_some_and(|demotion| demotion.stage != Stage::Waiting)
+    pub fn is_offered(&self) -> bool {
+        self.stage != Stage::Waiting
     }
 
-    /// Updates the demotion after a disconnection. A secondary that sent an outdate notice has not accepted the offer.
-    pub(in crate::role::primary) fn fail_handover(&mut self) {
-        let Some(demotion) = &mut self.demotion else {
-            return;
-        };
-        if demotion.stage == Stage::Offered {
-            demotion.stage = match (self.peer.outdated(), demotion.role_reversal.generation()) {
-                (Some(_), _) => Stage::Waiting,
-                (None, Some(_)) => {
-                    demotion.stage = Stage::Accepted;
+    /// Advances the preparation of a role reversal, which starts only if it `may_start`.
+    pub fn prepare(
+        &mut self,
+        engine: &Engine<P>,
+        guest: &Execution<P>,
+        output: &OutputCommit,
+        peer: &mut Peer<P>,
+        staged: &[u8],
+        may_start: bool,
+    ) {
+        match (self.role_reversal).advance(engine, guest, peer, self.deadline, may_start) {
+            Ok(None) => {}
+            Ok(Some(next)) => {
+                let (generation, epoch) = (guest.generation(), output.acked_epoch());
+                peer.queue(ControlKind::Prepare, generation, epoch, &next.to_le_bytes());
+                peer.flush(staged);
+            }
+            Err(why) => engine.report_error(format!(
+                "role reversal is not possible; the switchover will need a new initial sync: {why}"
+            )),
+        }
+    }
+
+    /// `may_offer` means that the final checkpoint is acknowledged, its output is released, and the link is idle.
+    pub fn decide(
+        &self,
+        engine: &Engine<P>,
+        output: &OutputCommit,
+        peer: &Peer<P>,
+        may_offer: bool,
+    ) -> Action {
+        let late = engine.now() >= self.deadline;
+        match (self.stage, output.mode()) {
+            (Stage::Accepted, _) => Action::HandOver,
+            // The secondary has every acknowledged epoch, and no later output was released. Only the secondary may
+            // resume.
+            (Stage::Unknown, _) | (_, Mode::Ended) => Action::Discard,
+            (Stage::Waiting, Mode::Solo(_)) if late || peer.is_unreachable(engine, output) => {
+                Action::Park
+            }
+            (Stage::Offered, _) if late => Action::CloseLink,
+            (Stage::Waiting, Mode::Replicated) if late => Action::Discard,
+            (Stage::Waiting, Mode::Replicated) if may_offer => Action::Offer,
+            _ => Action::Wait,
+        }
+    }
+
+    /// Queues the offer.
+    pub fn offer(&mut self, guest: &Execution<P>, output: &OutputCommit, peer: &mut Peer<P>) {
+        // Close the disks before the target writes to them. All writes are durable.
+        guest.disks().close();
+        self.stage = Stage::Offered;
+        let keeps = self.role_reversal.generation().map(u64::to_le_bytes);
+        let payload = keeps.as_ref().map_or(&[][..], |generation| generation);
+        let (generation, epoch) = (guest.generation(), output.acked_epoch());
+        peer.queue(ControlKind::Handover, generation, epoch, payload);
+    }
+
+    /// Records that the secondary has accepted the offer. Returns false if none is open.
+    pub fn accept(&mut self) -> bool {
+        let is_open = self.stage == Stage::Offered;
+        if is_open {
+            self.stage = Stage::Accepted;
+        }
+        is_open
+    }
+
+    /// Updates the demotion after a disconnection. A secondary that `is_outdated` has not accepted the offer.
+    pub fn lose_link(&mut self, is_outdated: bool) {
+        if self.stage == Stage::Offered {
+            self.stage = match (is_outdated, self.role_reversal.generation()) {
+                (true, _) => Stage::Waiting,
+                (false, Some(_)) => {
+                    self.stage = Stage::Accepted;
                     return;
                 }
-                (None, None) => Stage::Unknown,
+                (false, None) => Stage::Unknown,
             };
         }
-        demotion.role_reversal.restart();
+        self.role_reversal.restart();
     }
 
-    /// Discards the local guest. The cluster decides whether another node resumes it.
-    fn discard(&mut self, engine: &mut Engine<P>) -> Next<P> {
+    /// Completes a switchover. Returns the local replica after a role reversal.
+    pub fn hand_over(
+        self,
+        engine: &Engine<P>,
+        guest: &Execution<P>,
+        output: &OutputCommit,
+        peer: &mut Peer<P>,
+        device_state: &[u8],
+    ) -> Option<RetainedReplica<P>> {
+        let retained = (self.role_reversal).retain(engine, guest, peer, device_state);
+        let (outcome, status) = match &retained {
+            Some(retained) => (DemoteOutcome::Swapped, in_sync(retained.generation)),
+            None => (DemoteOutcome::HandedOver, EMPTY_SECONDARY),
+        };
+        // The target continues the change record. Saving it here would only delay the role reversal.
+        guest.disks().with_changes(|record, _| record.clear());
+        report(engine, guest, output, self.reply, (outcome, status));
+        retained
+    }
+
+    pub fn discard(self, engine: &Engine<P>, guest: &Execution<P>, output: &OutputCommit) {
         // Another node may write to the disks as soon as the reply is sent.
-        self.guest.disks().close();
-        self.report_demoted(engine, DemoteOutcome::Discarded, EMPTY_SECONDARY);
-        Next::Secondary(None)
-    }
-
-    pub(super) fn report_demoted(
-        &mut self,
-        engine: &Engine<P>,
-        outcome: DemoteOutcome,
-        role_status: RoleStatus,
-    ) {
-        tracing::info!(
-            generation = self.generation,
-            epoch = self.output.acked_epoch(),
-            ?outcome,
-            "demoted"
-        );
-        if !matches!(outcome, DemoteOutcome::Discarded) {
-            // The target continues the change record. Saving it here would only delay the role reversal.
-            self.guest.disks().with_changes(|record, _| record.clear());
-        }
-        // Publish first, because the supervisor may query the status immediately after the reply.
-        engine.publish_status(role_status);
-        if let Some(mut demotion) = self.demotion.take() {
-            demotion.answer(outcome);
-        }
-    }
-
-    /// Forwards inbound packets, which still arrive here until the guest runs on the target. The target closes the link
-    /// when it is promoted. Errors only end the forwarding; the next role detects persistent ones.
-    pub(in crate::role::primary) fn forward(
-        &mut self,
-        engine: &Engine<P>,
-        ready: Ready,
-    ) -> Option<Next<P>> {
-        let in_time = self
-            .forwarding_until
-            .is_some_and(|until| engine.now() < until);
-        let continues = in_time
-            && !ready.commands
-            && self.peer.sender().is_some_and(is_link_idle)
-            && self.forward_waiting(engine);
-        (!continues).then_some(Next::Secondary(None))
-    }
-
-    /// Forwards the queued packets. Returns false on an error.
-    fn forward_waiting(&mut self, engine: &Engine<P>) -> bool {
-        for _ in 0..PACKETS_PER_TURN {
-            // Disable offloads, because oversized frames are not mirrored.
-            match engine.egress.receive(&mut self.packet[..], &|_| 0) {
-                Ok(Some(length)) => self.mirror(length),
-                Ok(None) => break,
-                Err(_) => return false,
-            }
-        }
-        match self.peer.sender() {
-            Some(link) => {
-                link.flush(self.capture.staging().body()).is_ok()
-                    && link.keep_alive(engine.now()).is_ok()
-            }
-            None => false,
-        }
-    }
-
-    /// Pauses the guest when no peer can take it. A later promote resumes it.
-    fn park(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
-        self.guest.pause()?;
-        self.handle_events(engine);
-        self.finish_shutdown_if_solo(engine);
-        if matches!(self.output.mode(), Mode::Ended) {
-            return Ok(());
-        }
-        self.drain_outputs(engine)?;
-        self.close_link(engine, None);
-        self.guest.disks().close();
-        self.lifecycle.demote();
-        self.output.park();
-        self.publish_status(engine);
-        if let Some(mut demotion) = self.demotion.take() {
-            demotion.answer(DemoteOutcome::Parked);
-        }
-        Ok(())
+        guest.disks().close();
+        let result = (DemoteOutcome::Discarded, EMPTY_SECONDARY);
+        report(engine, guest, output, self.reply, result);
     }
 }
 
-/// Whether the link is still open and the target has sent only heartbeats.
-fn is_link_idle<T: Transport>(link: &mut Link<T>) -> bool {
-    let filled = link.fill();
-    while let Ok(Some(frame)) = link.reader.next() {
-        if frame.header.kind != FrameKind::Heartbeat {
-            return false;
-        }
+fn in_sync(generation: u64) -> RoleStatus {
+    RoleStatus {
+        state: State::InSync,
+        guest: GuestState::Incoming,
+        generation,
+        ..EMPTY_SECONDARY
     }
-    filled.is_ok()
+}
+
+fn report<P: Ports>(
+    engine: &Engine<P>,
+    guest: &Execution<P>,
+    output: &OutputCommit,
+    reply: ReplyHandle,
+    (outcome, status): (DemoteOutcome, RoleStatus),
+) {
+    let (generation, epoch) = (guest.generation(), output.acked_epoch());
+    tracing::info!(generation, epoch, ?outcome, "demoted");
+    // Publish first, because the supervisor may query the status immediately after the reply.
+    engine.publish_status(status);
+    reply.demoted(outcome);
 }

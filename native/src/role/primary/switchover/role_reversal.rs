@@ -15,20 +15,18 @@ use std::time::{Duration, Instant};
 
 use uuid::Uuid;
 
-use crate::control::messages::GuestState;
-use crate::control::{DemoteOutcome, Role, State};
 use crate::disk::Storage;
-use crate::guest::{CapturedAt, Devices, Memory, RunControl, Standby};
+use crate::guest::{CapturedAt, Memory, RunControl, Standby};
 use crate::limits::{
     PAGE_BYTES, SWAP_PREPARATION_ACK_TIMEOUTS, SWAP_PREPARATION_BASE, SWAP_PREPARATION_PER_GIB,
 };
 use crate::report;
-use crate::role::primary::{Engine, Mode, Next, PeerLink, Ports, Primary, RoleStatus};
+use crate::role::primary::{Engine, Execution, Peer, PeerLink, Ports};
 use crate::role::{BufferSizes, SecondaryBuffers};
-use crate::wire::{ControlKind, Fingerprint};
+use crate::wire::Fingerprint;
 
 /// Progress of the preparation.
-pub enum RoleReversal<S> {
+pub enum RoleReversal<P: Ports> {
     /// Not requested, or not possible.
     Off,
     /// Requested, and waiting for a complete replica. The target will start `generation`.
@@ -36,15 +34,18 @@ pub enum RoleReversal<S> {
     /// Both hosts are preparing.
     Preparing {
         generation: u64,
-        standby: S,
+        standby: P::Standby,
         until: Instant,
         is_tracked: bool,
     },
     /// Both hosts are ready.
-    Ready { generation: u64, standby: S },
+    Ready {
+        generation: u64,
+        standby: P::Standby,
+    },
 }
 
-impl<S> RoleReversal<S> {
+impl<P: Ports> RoleReversal<P> {
     /// Whether the final checkpoint must wait for the preparation.
     pub fn is_pending(&self) -> bool {
         matches!(self, Self::Wanted { .. } | Self::Preparing { .. })
@@ -79,6 +80,94 @@ impl<S> RoleReversal<S> {
             *self = Self::Wanted { generation };
         }
     }
+
+    /// Advances the preparation while the guest runs. It starts only if it `may_start`, and ends well before `deadline`. Returns
+    /// the generation if the target must now prepare. An error ends the role reversal.
+    pub fn advance(
+        &mut self,
+        engine: &Engine<P>,
+        guest: &Execution<P>,
+        peer: &Peer<P>,
+        deadline: Instant,
+        may_start: bool,
+    ) -> Result<Option<u64>, String> {
+        let now = engine.now();
+        match std::mem::replace(self, Self::Off) {
+            // Tracking by comparison already keeps a copy of RAM, which leaves no memory for another.
+            Self::Wanted { .. } if !guest.vm.tracks_without_full_capture() => {}
+            // The test restore covered only one direction. With different kernels or QEMU builds, the reverse needs its own.
+            Self::Wanted { .. } if may_start && peer.kernel() != Some(engine.kernel.as_str()) => {
+                let why = "the hosts run different kernels or QEMU builds, so the replica needs a test restore";
+                return Err(why.to_owned());
+            }
+            Self::Wanted { generation } if may_start => {
+                let (spec, pages) = (&engine.spec, guest.vm.pages());
+                let measures = BufferSizes::new(engine.sizes, spec, pages, guest.disks().sizes());
+                let started =
+                    (engine.ports).start_standby(spec, &guest.vm, &guest.fingerprint, measures);
+                let left = deadline.saturating_duration_since(now);
+                *self = Self::Preparing {
+                    generation,
+                    standby: started.map_err(|error| report::chain(&error))?,
+                    until: now + preparation_time(pages, left, spec.ack_timeout()),
+                    is_tracked: false,
+                };
+                return Ok(Some(generation));
+            }
+            Self::Preparing {
+                generation,
+                mut standby,
+                until,
+                is_tracked,
+            } => {
+                *self = match standby.outcome().transpose()? {
+                    Some(()) if is_tracked => Self::Ready {
+                        generation,
+                        standby,
+                    },
+                    _ if now >= until => return Err("the preparation timed out".to_owned()),
+                    _ => Self::Preparing {
+                        generation,
+                        standby,
+                        until,
+                        is_tracked,
+                    },
+                };
+            }
+            other => *self = other,
+        }
+        Ok(None)
+    }
+
+    /// Converts the local guest to a replica after the switchover, if the role reversal is ready. The replica takes the link.
+    pub fn retain(
+        self,
+        engine: &Engine<P>,
+        guest: &Execution<P>,
+        peer: &mut Peer<P>,
+        device_state: &[u8],
+    ) -> Option<RetainedReplica<P>> {
+        let Self::Ready {
+            generation,
+            standby,
+        } = self
+        else {
+            return None;
+        };
+        let (vm, secondary_buffers) = standby.into_parts();
+        Some(RetainedReplica {
+            guest: vm,
+            secondary_buffers,
+            fingerprint: guest.fingerprint.clone(),
+            device_state: device_state.to_vec(),
+            captured: halted_at(engine, &guest.vm),
+            generation,
+            new_primary: peer.replica_holder()?,
+            node: peer.name().to_owned(),
+            kernel: peer.kernel().map(str::to_owned),
+            link: peer.take_link(),
+        })
+    }
 }
 
 /// How long a switchover waits for the preparation of a guest with `pages` pages, if `left` remains of the demotion.
@@ -104,131 +193,15 @@ pub struct RetainedReplica<P: Ports> {
     pub(in crate::role) link: Option<PeerLink<P>>,
 }
 
-impl<P: Ports> Primary<P> {
-    /// Advances the preparation while the guest runs.
-    pub(super) fn prepare_role_reversal(&mut self, engine: &Engine<P>) {
-        let Some(demotion) = &mut self.demotion else {
-            return;
-        };
-        let now = engine.now();
-        // A drive change replaces the target's QEMU, which would end its dirty tracking.
-        let is_protected = matches!(self.output.mode(), Mode::Replicated)
-            && self.peer.is_confirmed()
-            && !self.drive_changes.is_active();
-        let failure = match std::mem::replace(&mut demotion.role_reversal, RoleReversal::Off) {
-            // Tracking by comparison already keeps a copy of RAM, which leaves no memory for another.
-            RoleReversal::Wanted { .. } if !self.guest.tracks_without_full_capture() => return,
-            // The test restore covered only one direction. With different kernels or QEMU builds, the reverse needs its own.
-            RoleReversal::Wanted { .. }
-                if is_protected && self.peer.kernel() != Some(engine.kernel.as_str()) =>
-            {
-                "the hosts run different kernels or QEMU builds, so the replica needs a test restore".to_owned()
-            }
-            RoleReversal::Wanted { generation } if is_protected => {
-                let disk_bytes = self.guest.disks().sizes();
-                let measures = BufferSizes::new(engine.sizes, &engine.spec, self.guest.pages(), disk_bytes);
-                let (ports, wanted) = (&engine.ports, &self.fingerprint);
-                match ports.start_standby(&engine.spec, &self.guest, wanted, measures) {
-                    Ok(standby) => {
-                        let left = demotion.deadline.saturating_duration_since(now);
-                        demotion.role_reversal = RoleReversal::Preparing {
-                            generation,
-                            standby,
-                            until: now + preparation_time(self.guest.pages(), left, engine.spec.ack_timeout()),
-                            is_tracked: false,
-                        };
-                        if let Some(link) = self.peer.sender() {
-                            link.encoder().control(
-                                ControlKind::Prepare,
-                                self.generation,
-                                self.output.acked_epoch(),
-                                &generation.to_le_bytes(),
-                            );
-                        }
-                        return self.flush_link();
-                    }
-                    Err(error) => report::chain(&error),
-                }
-            }
-            RoleReversal::Preparing {
-                generation,
-                mut standby,
-                until,
-                is_tracked,
-            } => match standby.outcome() {
-                Some(Ok(())) if is_tracked => {
-                    demotion.role_reversal = RoleReversal::Ready {
-                        generation,
-                        standby,
-                    };
-                    return;
-                }
-                Some(Err(why)) => why,
-                _ if now >= until => "the preparation timed out".to_owned(),
-                _ => {
-                    demotion.role_reversal = RoleReversal::Preparing {
-                        generation,
-                        standby,
-                        until,
-                        is_tracked,
-                    };
-                    return;
-                }
-            },
-            other => {
-                demotion.role_reversal = other;
-                return;
-            }
-        };
-        engine.report_error(format!(
-            "role reversal is not possible; the switchover will need a new initial sync: {failure}"
-        ));
-    }
-
-    /// Converts the local guest to a replica after the switchover, if the role reversal is ready.
-    pub(super) fn retain_replica(&mut self, engine: &Engine<P>) -> Option<Next<P>> {
-        let demotion = self.demotion.as_mut()?;
-        let RoleReversal::Ready {
-            generation,
-            standby,
-        } = std::mem::replace(&mut demotion.role_reversal, RoleReversal::Off)
-        else {
-            return None;
-        };
-        let (guest, secondary_buffers) = standby.into_parts();
-        let retained = RetainedReplica {
-            guest,
-            secondary_buffers,
-            fingerprint: self.fingerprint.clone(),
-            device_state: self.capture.staging().device_state().to_vec(),
-            captured: self.halted_at(engine),
-            generation,
-            new_primary: self.peer.replica_holder()?,
-            node: self.peer_name().to_owned(),
-            kernel: self.peer.kernel().map(str::to_owned),
-            link: self.peer.take_link(),
-        };
-        let role_status = RoleStatus {
-            role: Role::Secondary,
-            state: State::InSync,
-            guest: GuestState::Incoming,
-            generation,
-            epoch: 0,
-        };
-        self.report_demoted(engine, DemoteOutcome::Swapped, role_status);
-        Some(Next::Replica(Box::new(retained)))
-    }
-
-    /// When the halted guest was stopped.
-    fn halted_at(&self, engine: &Engine<P>) -> CapturedAt {
-        let paused = (self.guest.stopped_at())
-            .and_then(|at| engine.wall().duration_since(at).ok())
-            .unwrap_or(Duration::ZERO);
-        let now = engine.now();
-        CapturedAt {
-            at: now.checked_sub(paused).unwrap_or(now),
-            lag: self.guest.time().unwrap_or_default().lag,
-        }
+/// When the halted guest was stopped.
+fn halted_at<P: Ports>(engine: &Engine<P>, vm: &P::Vm) -> CapturedAt {
+    let paused = (vm.stopped_at())
+        .and_then(|at| engine.wall().duration_since(at).ok())
+        .unwrap_or(Duration::ZERO);
+    let now = engine.now();
+    CapturedAt {
+        at: now.checked_sub(paused).unwrap_or(now),
+        lag: vm.time().unwrap_or_default().lag,
     }
 }
 

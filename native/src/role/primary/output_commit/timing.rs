@@ -4,11 +4,11 @@ use std::time::{Duration, Instant};
 
 use super::OutputCommit;
 use crate::clock::Clock;
-use crate::role::{Engine, Ports};
+use crate::role::primary::{Engine, Ports};
 
 impl OutputCommit {
     /// Records that packets were buffered at `now`.
-    pub fn note_buffered(&mut self, now: Instant) {
+    pub(super) fn note_buffered(&mut self, now: Instant) {
         self.open_since.get_or_insert(now);
     }
 
@@ -18,14 +18,14 @@ impl OutputCommit {
     }
 
     /// Records the start time of a transaction that is sent in one burst.
-    pub(in crate::role::primary::epoch) fn record_burst(&mut self, began: Instant) {
+    pub fn record_burst(&mut self, began: Instant) {
         if let Some(in_flight) = &mut self.in_flight {
             in_flight.burst_from = Some(began);
         }
     }
 
     /// Records the stream offset at which the commit frame ends. Returns the size of the transaction.
-    pub(in crate::role::primary::epoch) fn record_commit(&mut self, end: u64) -> Option<u64> {
+    pub fn record_commit(&mut self, end: u64) -> Option<u64> {
         let in_flight = self.in_flight.as_mut()?;
         in_flight.commit_ends_at = Some(end);
         Some(end - in_flight.begins_at)

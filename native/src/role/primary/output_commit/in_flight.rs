@@ -27,7 +27,7 @@ pub struct InFlight {
 }
 
 impl InFlight {
-    pub(super) fn writes(&self) -> &Arc<Writes> {
+    pub fn writes(&self) -> &Arc<Writes> {
         &self.writes
     }
 

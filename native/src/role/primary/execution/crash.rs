@@ -2,11 +2,12 @@
 //!
 //! The event may be read during a checkpoint, while QEMU accepts no commands. The action therefore runs in a separate step.
 
+use super::Execution;
 use crate::control::ReplyHandle;
 use crate::control::messages::CrashKind;
 use crate::guest::{RunControl, RunState};
 use crate::log_budget::LogBudget;
-use crate::role::primary::{Engine, Fatal, Ports, Primary};
+use crate::role::primary::{Engine, Fatal, Ports};
 use crate::role::report_run_state;
 use crate::spec::{CrashAction, WatchdogAction};
 
@@ -14,13 +15,13 @@ use crate::spec::{CrashAction, WatchdogAction};
 static RESETS: LogBudget = LogBudget::new();
 static CRASHES: LogBudget = LogBudget::new();
 
-pub fn note_reset<P: Ports>(engine: &Engine<P>) {
+pub(super) fn note_reset<P: Ports>(engine: &Engine<P>) {
     RESETS.log(engine.now(), |suppressed| {
         tracing::info!(suppressed, "the guest was reset");
     });
 }
 
-pub fn note_crash_kernel<P: Ports>(engine: &mut Engine<P>) {
+pub(super) fn note_crash_kernel<P: Ports>(engine: &mut Engine<P>) {
     engine.statistics.record_crash();
     CRASHES.log(engine.now(), |suppressed| {
         tracing::warn!(
@@ -30,8 +31,8 @@ pub fn note_crash_kernel<P: Ports>(engine: &mut Engine<P>) {
     });
 }
 
-impl<P: Ports> Primary<P> {
-    pub(in crate::role::primary) fn note_watchdog(&mut self, engine: &mut Engine<P>) {
+impl<P: Ports> Execution<P> {
+    pub(super) fn note_watchdog(&mut self, engine: &mut Engine<P>) {
         engine.statistics.record_crash();
         let action = engine.spec.machine.on_watchdog;
         CRASHES.log(engine.now(), |suppressed| {
@@ -47,7 +48,7 @@ impl<P: Ports> Primary<P> {
         self.lifecycle.record_crash(CrashKind::Watchdog, action);
     }
 
-    pub(in crate::role::primary) fn note_panic(&mut self, engine: &mut Engine<P>) {
+    pub(super) fn note_panic(&mut self, engine: &mut Engine<P>) {
         engine.statistics.record_crash();
         let action = engine.spec.machine.on_crash.unwrap_or_default();
         CRASHES.log(engine.now(), |suppressed| {
@@ -57,42 +58,35 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Replies with the guest's run state. For a crashed guest, that is QEMU's name for the crash.
-    pub(in crate::role::primary) fn check_guest(
-        &mut self,
-        reply: ReplyHandle,
-    ) -> Result<(), Fatal> {
+    pub fn check(&mut self, reply: ReplyHandle) -> Result<(), Fatal> {
         let state = match self.lifecycle.crash() {
             Some(CrashKind::Watchdog) => RunState::Broken("watchdog".to_owned()),
             Some(CrashKind::Panic) => RunState::Broken("guest-panicked".to_owned()),
-            None => self.guest.run_state()?,
+            None => self.vm.run_state()?,
         };
         report_run_state(state, reply);
         Ok(())
     }
 
-    /// Performs the pending action, if there is one.
-    pub(in crate::role::primary) fn handle_crash(
-        &mut self,
-        engine: &mut Engine<P>,
-    ) -> Result<(), Fatal> {
+    /// Performs the pending action, if there is one. Returns true if the guest stays paused for the operator.
+    pub fn handle_crash(&mut self, engine: &Engine<P>) -> Result<bool, Fatal> {
         let Some(action) = self.lifecycle.take_crash_action() else {
-            return Ok(());
+            return Ok(false);
         };
         // The watchdog only requests a stop. QEMU drops that request if a checkpoint resumes the guest first.
-        self.guest.pause()?;
+        self.vm.pause()?;
         self.pause_timer.cancel();
         match action {
             CrashAction::Destroy => self.lifecycle.power_off(),
             CrashAction::Restart => {
                 self.lifecycle.clear_crash();
-                self.guest.reset()?;
-                self.resume_guest(engine)?;
+                self.vm.reset()?;
+                self.resume(engine)?;
             }
             CrashAction::Preserve => {
                 engine.report_error("the guest is paused after a panic or watchdog timeout; run kemari reset to boot it again".to_owned());
-                self.publish_status(engine);
             }
         }
-        Ok(())
+        Ok(action == CrashAction::Preserve)
     }
 }

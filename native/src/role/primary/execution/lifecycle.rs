@@ -44,6 +44,7 @@ struct Crash {
 }
 
 /// Owns the guest's halt, crash, reboot and shutdown state.
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 #[derive(Debug, Default)]
 pub struct Lifecycle {
     halt: Option<Halt>,
@@ -51,6 +52,8 @@ pub struct Lifecycle {
     reboot: Option<Reboot>,
     /// The cluster has asked the guest to shut down.
     is_shutting_down: bool,
+    /// The cluster has asked for a demotion.
+    is_demoting: bool,
     /// The secondary has acknowledged the final checkpoint of the halted guest, and its output is released.
     is_final_released: bool,
     /// The secondary has been notified of the power-off on the current link.
@@ -69,6 +72,15 @@ impl Lifecycle {
 
     pub fn is_shutting_down(&self) -> bool {
         self.is_shutting_down
+    }
+
+    /// Whether the guest is shutting down without a link. No limit pauses it then, because a paused guest cannot shut down.
+    pub fn is_exempt_from_limits(&self, has_link: bool) -> bool {
+        self.is_shutting_down && !has_link
+    }
+
+    pub fn is_demoting(&self) -> bool {
+        self.is_demoting
     }
 
     pub fn is_final_released(&self) -> bool {
@@ -111,6 +123,16 @@ impl Lifecycle {
         self.is_final_released = false;
     }
 
+    pub fn request_demotion(&mut self) {
+        self.is_demoting = true;
+    }
+
+    /// Ends a demotion that has found no peer.
+    pub fn park(&mut self) {
+        self.demote();
+        self.is_demoting = false;
+    }
+
     /// Halts the guest for a demotion, unless it has powered off.
     pub fn demote(&mut self) {
         self.halt.get_or_insert(Halt::Demoted);
@@ -132,7 +154,7 @@ impl Lifecycle {
         self.is_final_released = false;
     }
 
-    pub(super) fn announce_power_off(&mut self) {
+    pub fn announce_power_off(&mut self) {
         self.is_announced = true;
     }
 

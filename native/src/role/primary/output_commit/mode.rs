@@ -23,6 +23,14 @@ impl OutputCommit {
         &self.mode
     }
 
+    pub fn is_replicated(&self) -> bool {
+        matches!(self.mode, Mode::Replicated)
+    }
+
+    pub fn is_solo(&self) -> bool {
+        matches!(self.mode, Mode::Solo(_))
+    }
+
     /// Drops all further output, because the guest has powered off.
     pub fn end(&mut self) {
         self.mode = Mode::Ended;
@@ -39,7 +47,7 @@ impl OutputCommit {
     }
 
     /// Leaves solo mode for the first checkpoint. Returns the permit, which is needed if that checkpoint fails.
-    pub(in crate::role::primary::epoch) fn start_buffering(&mut self) -> Option<Solo> {
+    pub fn start_buffering(&mut self) -> Option<Solo> {
         match std::mem::replace(&mut self.mode, Mode::Replicated) {
             Mode::Solo(permit) => Some(permit),
             other => {

@@ -7,9 +7,11 @@
 //! ```
 //! Packets follow the durable disk writes of their epoch. With `flush=memory` they are released at the ack instead.
 //! The next checkpoint always waits for the write-back. Entering solo mode also writes back before it releases.
-//! An epoch without disk writes has no write-back, so the next checkpoint may start before its ack (`overlap.rs`).
+//! An epoch without disk writes has no write-back, so the next checkpoint may start before its ack (`epoch/overlap.rs`).
 
+mod in_flight;
 mod mode;
+mod packets;
 #[cfg(test)]
 mod tests;
 mod timing;
@@ -17,9 +19,10 @@ mod timing;
 use std::sync::Arc;
 use std::time::Instant;
 
+pub use self::in_flight::InFlight;
 pub use self::mode::Mode;
 use self::timing::record_output_delay;
-use super::in_flight::InFlight;
+use super::{Engine, Ports};
 use crate::checkpoint::Flush;
 use crate::disk::{Storage, Writes};
 use crate::fault::{Fault, is_injected};
@@ -28,7 +31,6 @@ use crate::limits::OVERLAP_OUTPUT_BYTES;
 use crate::link::LinkError;
 use crate::output_buffer::OutputBuffer;
 use crate::release::{Acked, Awaited, Device, Egress, Matched, Solo};
-use crate::role::{Engine, Ports};
 use crate::wire::{FrameKind, Header};
 
 /// Owns the buffered output and the permits to release it.
@@ -53,11 +55,11 @@ pub struct OutputCommit {
 /// The effects of a transition that concern the rest of the primary.
 #[must_use]
 #[derive(Debug, Default, Clone, Copy)]
-pub(super) struct Progress {
+pub struct Progress {
     /// The packets of an epoch were released.
-    pub(super) released: bool,
+    pub released: bool,
     /// An epoch is both durable and released. The value says whether it was the final checkpoint.
-    pub(super) completed: Option<bool>,
+    pub completed: Option<bool>,
 }
 
 /// An acknowledged epoch whose disk writes are not yet durable.
@@ -119,13 +121,13 @@ impl OutputCommit {
     }
 
     /// The epoch that the next checkpoint ends.
-    pub(in crate::role::primary) fn next_epoch(&self) -> u64 {
+    pub fn next_epoch(&self) -> u64 {
         let in_flight = self.in_flight.as_ref();
         in_flight.map_or(self.acked_epoch, |it| it.awaited.epoch) + 1
     }
 
     /// Whether exactly one transaction is in flight, and its ack alone will release its output.
-    pub(super) fn may_overlap(&self) -> bool {
+    pub fn may_overlap(&self) -> bool {
         self.overlapped.is_none()
             && self.buffer.sealed().bytes() <= OVERLAP_OUTPUT_BYTES
             && !self.awaits_peer_disks()
@@ -139,7 +141,7 @@ impl OutputCommit {
     }
 
     /// Whether the secondary has yet to confirm that it has stored an epoch.
-    pub(super) fn awaits_peer_disks(&self) -> bool {
+    pub fn awaits_peer_disks(&self) -> bool {
         matches!(self.peer_disks, PeerDisks::Awaited(_))
     }
 
@@ -167,7 +169,7 @@ impl OutputCommit {
     }
 
     /// Ends the paused guest's epoch and returns its disk writes. The `first` checkpoint also enables write buffering.
-    pub(super) fn seal(&mut self, disks: &impl Storage, epoch: u64, first: bool) -> Arc<Writes> {
+    pub fn seal(&mut self, disks: &impl Storage, epoch: u64, first: bool) -> Arc<Writes> {
         if let Some(earlier) = self.in_flight.take() {
             // It has no disk writes.
             disks.unseal();
@@ -188,7 +190,7 @@ impl OutputCommit {
 
     /// Whether the sealed epoch contains guest agent output. QEMU continues a blocked write to the channel even while
     /// the guest is stopped, and that modifies guest RAM. Such an epoch therefore cannot be the final one.
-    pub(super) fn agent_may_send_more(&self) -> bool {
+    pub fn agent_may_send_more(&self) -> bool {
         self.buffer
             .sealed()
             .iter()
@@ -196,7 +198,7 @@ impl OutputCommit {
     }
 
     /// Starts the transaction of the sealed epoch. See [`InFlight`] for the parameters.
-    pub(super) fn begin_transaction(
+    pub fn begin_transaction(
         &mut self,
         awaited: Awaited,
         writes: Arc<Writes>,
@@ -219,7 +221,7 @@ impl OutputCommit {
 
     /// Validates the ack of the earlier of two transactions, and releases its output. Returns that transaction, or `None` if
     /// only one is in flight.
-    pub(super) fn acknowledge_overlapped<P: Ports>(
+    pub fn acknowledge_overlapped<P: Ports>(
         &mut self,
         engine: &mut Engine<P>,
         disks: &impl Storage,
@@ -247,7 +249,7 @@ impl OutputCommit {
 
     /// Validates an ack and starts the write-back of its epoch. The link has `written` bytes so far. Returns the
     /// acknowledged transaction and the time of the ack.
-    pub(super) fn acknowledge<P: Ports>(
+    pub fn acknowledge<P: Ports>(
         &mut self,
         engine: &mut Engine<P>,
         disks: &impl Storage,
@@ -282,14 +284,14 @@ impl OutputCommit {
     }
 
     /// Records the secondary's confirmation that `epoch` is durable on its disks.
-    pub(super) fn confirm_peer_disks(&mut self, epoch: u64) {
+    pub fn confirm_peer_disks(&mut self, epoch: u64) {
         if matches!(self.peer_disks, PeerDisks::Awaited(awaited) if awaited <= epoch) {
             self.peer_disks = PeerDisks::UpToDate;
         }
     }
 
     /// Releases the output whose disk writes have become durable.
-    pub(super) fn release_if_durable<P: Ports>(
+    pub fn release_if_durable<P: Ports>(
         &mut self,
         engine: &mut Engine<P>,
         disks: &impl Storage,
@@ -330,7 +332,7 @@ impl OutputCommit {
 
     /// Rolls back the transactions in flight, whose output joins the next epoch (I5). Returns false if there is none. A
     /// primary that was solo returns to solo mode if the `sent` bytes cannot include the commit frame.
-    pub(super) fn roll_back<P: Ports>(
+    pub fn roll_back<P: Ports>(
         &mut self,
         engine: &mut Engine<P>,
         disks: &impl Storage,
@@ -347,14 +349,23 @@ impl OutputCommit {
         let may_be_delivered =
             in_flight.may_be_delivered(sent) && !is_injected(Fault::SoloAlthoughSent);
         if let Some(permit) = in_flight.fallback.filter(|_| !may_be_delivered) {
-            // No epoch precedes a first checkpoint, so none can complete here.
-            let _ = self.enter_solo(engine, disks, permit);
+            self.fall_back(engine, disks, permit);
         }
         true
     }
 
+    /// Returns to solo mode after a failed first checkpoint. No epoch precedes that, so none can complete here.
+    pub fn fall_back<P: Ports>(
+        &mut self,
+        engine: &mut Engine<P>,
+        disks: &impl Storage,
+        permit: Solo,
+    ) {
+        let _ = self.enter_solo(engine, disks, permit);
+    }
+
     /// Changes to solo mode. Buffered packets are released once the buffered disk writes are durable.
-    pub(super) fn enter_solo<P: Ports>(
+    pub fn enter_solo<P: Ports>(
         &mut self,
         engine: &mut Engine<P>,
         disks: &impl Storage,
