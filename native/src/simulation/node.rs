@@ -449,9 +449,9 @@ impl Node {
                 written_to: std::mem::take(&mut machine.written_to),
             },
         );
-        let promotable = match (secondary.is_follower_lost(), secondary.is_follower_ahead()) {
-            (true, _) => Promotable::Nothing,
-            (false, true) => Promotable::Follower,
+        let promotable = match secondary.follower_state() {
+            (_, true) => Promotable::Nothing,
+            (true, false) => Promotable::Follower,
             (false, false) => Promotable::Replica,
         };
         oracle.check_promotable(self.number, promotable);

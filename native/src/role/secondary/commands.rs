@@ -1,15 +1,12 @@
 //! Handles supervisor commands on the secondary.
 
-use super::super::replica::ReplicaState;
-use super::super::{Engine, Fatal, Next, Ports};
-use super::connection::Connection;
-use super::{Secondary, StepOutcome};
+use super::checks::{refuse_cold, refuse_outdate};
+use super::disks::refuse_disks;
+use super::{Engine, Fatal, Next, Ports, Secondary, StepOutcome};
 use crate::control::{EngineCommand, ErrorCode, OkBody, PendingCommand, PromoteMode, ReplyHandle};
-use crate::guest::RunControl;
-use crate::limits::OUTDATE_NOTICE_TIMEOUT;
+use crate::guest::{Devices, RunControl};
 use crate::link::LinkError;
-use crate::report;
-use crate::wire::ControlKind;
+use crate::role::replica::ReplicaState;
 
 impl<P: Ports> Secondary<P> {
     pub(super) fn dispatch(
@@ -21,9 +18,7 @@ impl<P: Ports> Secondary<P> {
             EngineCommand::TakeOverDisks {
                 generation,
                 connections,
-            } => match (self.refuse_hot(engine, generation, connections))
-                .or_else(|| self.take_over_disks(engine))
-            {
+            } => match self.prepare_hot(engine, generation, connections) {
                 Some((code, message)) => order.reply.error(code, message),
                 None => order.reply.ok(OkBody::Empty),
             },
@@ -31,9 +26,7 @@ impl<P: Ports> Secondary<P> {
                 mode: PromoteMode::Hot,
                 generation,
                 connections,
-            } => match (self.refuse_hot(engine, generation, connections))
-                .or_else(|| self.take_over_disks(engine))
-            {
+            } => match self.prepare_hot(engine, generation, connections) {
                 Some((code, message)) => order.reply.error(code, message),
                 None => {
                     return self
@@ -45,7 +38,9 @@ impl<P: Ports> Secondary<P> {
                 mode: PromoteMode::Cold,
                 generation,
                 ..
-            } => match (self.refuse_cold(engine)).or_else(|| self.refuse_disks(engine)) {
+            } => match refuse_cold(engine, &self.replica, &self.peer)
+                .or_else(|| refuse_disks(engine, self.guest.disks()))
+            {
                 Some((code, message)) => order.reply.error(code, message),
                 None => {
                     return self
@@ -71,7 +66,7 @@ impl<P: Ports> Secondary<P> {
                 ),
             ),
             EngineCommand::Outdate { through } => {
-                if let Some((code, message)) = self.refuse_outdate(through) {
+                if let Some((code, message)) = refuse_outdate(&self.replica, &self.peer, through) {
                     order.reply.error(code, message);
                 } else {
                     self.outdate(engine, through);
@@ -92,7 +87,7 @@ impl<P: Ports> Secondary<P> {
             }
             EngineCommand::SetLink { link } => engine.set_link(link, order.reply),
             EngineCommand::Stop => {
-                self.send_outdate_notice(engine);
+                self.peer.send_outdate_notice(engine, &self.replica);
                 order.reply.ok(OkBody::Empty);
                 engine.ports.prepare_exit();
                 return Ok(StepOutcome::Leave(Next::Stopped));
@@ -119,25 +114,12 @@ impl<P: Ports> Secondary<P> {
         Ok(())
     }
 
-    /// Refuses to outdate a replica that a connected primary relies on, or that received a switchover.
-    fn refuse_outdate(&self, through: u64) -> Option<(ErrorCode, String)> {
-        let is_concerned = self.replica.is_complete() && self.replica.generation <= through;
-        let is_needed = self.link.is_some() || self.replica.state == ReplicaState::HandedOver;
-        (is_concerned && is_needed).then(|| {
-            let message = format!(
-                "the replica of generation {} is in use ({:?})",
-                self.replica.generation, self.replica.state
-            );
-            (ErrorCode::PeerIsPrimary, message)
-        })
-    }
-
     /// Bars all generations up to `through` from promotion and replication on this node.
     fn outdate(&mut self, engine: &mut Engine<P>, through: u64) {
         engine.outdated_through = engine.outdated_through.max(through);
-        let connected = (self.link.as_ref()).map(|connection| connection.generation);
+        let connected = (self.peer.connection.as_ref()).map(|connection| connection.generation);
         if connected.is_some_and(|generation| generation <= through) {
-            self.lose_link(engine, &LinkError::Outdated);
+            self.close_link(engine, Some(&LinkError::Outdated));
         }
         if self.replica.state != ReplicaState::Empty && self.replica.generation <= through {
             tracing::info!(
@@ -148,29 +130,5 @@ impl<P: Ports> Secondary<P> {
             self.discard_replica();
         }
         self.publish_status(engine);
-    }
-
-    /// Sends the outdate notice: this replica will never resume, so the primary need not wait for it.
-    pub(super) fn send_outdate_notice(&mut self, engine: &Engine<P>) {
-        if self.replica.state == ReplicaState::HandedOver {
-            return;
-        }
-        if let Some(Connection {
-            link, generation, ..
-        }) = &mut self.link
-        {
-            link.encoder().control(
-                ControlKind::OutdateNotice,
-                *generation,
-                self.replica.epoch,
-                &[],
-            );
-            if let Err(error) = link.flush_all(&[], OUTDATE_NOTICE_TIMEOUT, &engine.clock, || {}) {
-                tracing::warn!(
-                    error = report::chain(&error),
-                    "failed to send the outdate notice to the primary"
-                );
-            }
-        }
     }
 }

@@ -1,27 +1,40 @@
-//! Accepts a primary's connection, reads from it and handles disconnection.
+//! The start and the end of a link.
 
-use super::super::admission::{Admission, LocalIdentity, admit, mismatch};
-use super::super::{Engine, PeerCaller, PeerLink, Ports};
-use super::Secondary;
-use crate::guest::Vm;
+use super::machine::handle_mismatch;
+use super::{Connection, Engine, Fatal, Ports, Secondary};
+use crate::guest::{Devices, Start, Vm};
 use crate::link::LinkError;
 use crate::report;
+use crate::role::PeerCaller;
+use crate::role::admission::{Admission, LocalIdentity, admit, mismatch};
 use crate::wire::{ReplicaHeld, Welcome, negotiate};
 
-/// An accepted connection from a primary.
-pub(super) struct Connection<P: Ports> {
-    pub(super) link: PeerLink<P>,
-    /// The primary's generation.
-    pub(super) generation: u64,
-    pub(super) engine_id: uuid::Uuid,
-    pub(super) node: String,
-    /// The primary's kernel release.
-    pub(super) kernel: Option<String>,
-    /// The initial sync was rejected, so a disconnection is expected.
-    pub(super) sync_rejected: bool,
-}
-
 impl<P: Ports> Secondary<P> {
+    /// Starts QEMU in incoming mode and handles the pending connection, if there is one.
+    ///
+    /// # Errors
+    /// If QEMU fails to start.
+    pub fn start(engine: &Engine<P>, caller: Option<PeerCaller<P>>) -> Result<Self, Fatal> {
+        Self::with_guest(engine, engine.start_guest(Start::Incoming)?, caller)
+    }
+
+    /// Like [`Self::new`], and handles the pending connection, if there is one.
+    ///
+    /// # Errors
+    /// If the files that the guest boots from cannot be read.
+    pub fn with_guest(
+        engine: &Engine<P>,
+        guest: P::Vm,
+        caller: Option<PeerCaller<P>>,
+    ) -> Result<Self, Fatal> {
+        let mut secondary = Self::new(engine, guest)?;
+        if let Some(caller) = caller {
+            // If QEMU must restart once more, the connection closes and the primary redials.
+            drop(secondary.handle_connection(engine, caller));
+        }
+        Ok(secondary)
+    }
+
     /// Accepts or refuses a primary. Returns the connection if QEMU must restart first.
     pub(super) fn handle_connection(
         &mut self,
@@ -54,14 +67,13 @@ impl<P: Ports> Secondary<P> {
                     tracing::info!("restarting QEMU because its executable was updated");
                     return Some(caller);
                 }
-                let has_changed =
-                    admission == Admission::Continue && self.has_prepared(&caller.hello);
+                let has_changed = admission == Admission::Continue
+                    && self.drive_changes.has_prepared(&caller.hello);
                 if !has_changed && let Some(message) = mismatch(&local, &caller.hello) {
-                    return self.handle_mismatch(engine, caller, admission, message);
+                    let (own, refusals) = (&self.fingerprint, &mut self.refusals);
+                    return handle_mismatch(engine, own, refusals, caller, admission, message);
                 }
-                if self.link.is_some() {
-                    self.lose_link(engine, &LinkError::Replaced);
-                }
+                self.close_link(engine, Some(&LinkError::Replaced));
                 if admission == Admission::Discard {
                     tracing::info!(
                         ours = self.replica.generation,
@@ -71,11 +83,9 @@ impl<P: Ports> Secondary<P> {
                     self.discard_replica();
                 }
                 self.connect(engine, caller, admission);
-                if has_changed
-                    && self.link.is_some()
-                    && let Err(error) = self.commit_drive_change(engine)
-                {
-                    self.lose_link(engine, &error);
+                if has_changed && self.peer.is_connected() {
+                    let committed = self.commit_drive_change(engine);
+                    self.settle(engine, committed);
                 }
             }
         }
@@ -101,8 +111,8 @@ impl<P: Ports> Secondary<P> {
         match caller.welcome(&welcome, engine.now()) {
             Ok(link) => {
                 // The peer still runs the guest, so it holds no replica.
-                self.replica_holder = None;
-                self.close_disks();
+                self.role_reversal.holder = None;
+                self.disks.close(self.guest.disks());
                 if admission == Admission::Continue {
                     self.assembly
                         .expect(self.replica.generation, self.replica.epoch + 1);
@@ -117,7 +127,7 @@ impl<P: Ports> Secondary<P> {
                     protocol = welcome.protocol,
                     "the primary is connected"
                 );
-                self.link = Some(Connection {
+                self.peer.connection = Some(Connection {
                     link,
                     generation: hello.generation,
                     engine_id: hello.engine_id,
@@ -126,7 +136,7 @@ impl<P: Ports> Secondary<P> {
                     sync_rejected: false,
                 });
                 if admission == Admission::Continue {
-                    self.resend_durable();
+                    (self.disks).repeat_report(self.replica.generation, &mut self.peer);
                 }
             }
             Err(error) => tracing::warn!(
@@ -137,43 +147,16 @@ impl<P: Ports> Secondary<P> {
         }
     }
 
-    pub(super) fn serve_link(&mut self, engine: &Engine<P>) {
-        let result = self.handle_frames(engine);
-        if let Err(error) = result {
-            self.lose_link(engine, &error);
+    /// Closes the link if the `outcome` of a part's work is a failure.
+    pub(super) fn settle(&mut self, engine: &Engine<P>, outcome: Result<(), LinkError>) {
+        if let Err(error) = outcome {
+            self.close_link(engine, Some(&error));
         }
     }
 
-    /// Sends heartbeats and closes the link if the primary times out.
-    pub(super) fn maintain_link(&mut self, engine: &Engine<P>) {
-        let Some(Connection { link, .. }) = &mut self.link else {
-            return;
-        };
-        let kept = link.keep_alive(engine.now());
-        engine
-            .shared_status
-            .record_peer_activity(link.last_received_at());
-        if let Err(error) = kept {
-            self.lose_link(engine, &error);
-        }
-    }
-
-    fn handle_frames(&mut self, engine: &Engine<P>) -> Result<(), LinkError> {
-        let Some(connection) = self.link.as_mut() else {
-            return Ok(());
-        };
-        connection.link.flush(&[])?;
-        // Frames received before a disconnection are still valid, so handle them before reporting the error.
-        let filled = connection.link.fill();
-        if matches!(filled, Ok(true)) {
-            self.ingress_buffer.record_traffic(engine.now());
-        }
-        while self.handle_frame(engine)? {}
-        filled.map(|_| ())
-    }
-
-    pub(super) fn lose_link(&mut self, engine: &Engine<P>, why: &LinkError) {
-        let Some(connection) = self.link.take() else {
+    /// Ends the link and the operations in progress. Nothing else does while this role lasts. A promotion gives no reason `why`.
+    pub(super) fn close_link(&mut self, engine: &Engine<P>, why: Option<&LinkError>) {
+        let Some(connection) = self.peer.connection.take() else {
             return;
         };
         // Discard a partial transaction or initial sync. A complete replica remains valid.
@@ -181,16 +164,16 @@ impl<P: Ports> Secondary<P> {
         if !self.replica.is_complete() {
             self.discard_replica();
         }
-        self.interrupt_role_reversal(&connection.node);
-        self.interrupt_drive_change();
-        self.interrupt_follower();
+        (self.role_reversal).lose_link(&self.replica, &connection.node);
+        (self.drive_changes).lose_link(&mut self.guest, &mut self.assembly);
+        self.comparison.interrupt();
         engine.publish_peer(false, None, None);
+        let Some(why) = why else {
+            return;
+        };
         if !connection.sync_rejected && !matches!(why, LinkError::Replaced) {
-            engine.report_error(format!(
-                "the link from {} was lost: {}",
-                connection.node,
-                report::chain(why)
-            ));
+            let (node, why) = (&connection.node, report::chain(why));
+            engine.report_error(format!("the link from {node} was lost: {why}"));
         }
         self.publish_status(engine);
     }

@@ -1,39 +1,64 @@
-//! Updates the local disk replicas and tells the primary which writes are durable.
+//! Updates the local disk replicas, tells the primary which writes are durable, and opens the disks for a promotion.
 
-use super::super::{Engine, Fatal, Ports};
-use super::Secondary;
-use super::connection::Connection;
-use crate::disk::{DiskReplicas, Storage, Stored, WritebackError, Writes, batch_charge_max};
+use std::sync::Arc;
+use std::time::Instant;
+
+use super::checks::Refusal;
+use super::{Engine, Peer, Ports};
+use crate::control::ErrorCode;
+use crate::disk::{OtherHolders, Storage, Stored, WritebackError, Writes, batch_charge_max};
 use crate::fault::{Fault, is_injected};
-use crate::guest::Devices;
+use crate::limits::{DISK_IO_TIMEOUT, PROMOTION_TIMEOUT};
 use crate::link::LinkError;
 use crate::report;
-use crate::wire::{ControlKind, FrameKind};
+use crate::role::replica::Replica;
+use crate::wire::{ControlKind, FrameKind, disk_writes};
 
-impl<P: Ports> Secondary<P> {
+/// What the local disks have received and stored.
+#[derive(Default)]
+pub struct DiskState {
+    /// The last epoch that is durable on the local disk replicas.
+    stored_epoch: Option<u64>,
+    /// The last epoch that was queued for them.
+    queued_epoch: Option<u64>,
+    /// The disk resync batch being received.
+    copied: Writes,
+    /// The disks are open for a promotion. They are closed if it has not happened by this time.
+    pub open_until: Option<Instant>,
+}
+
+impl DiskState {
+    /// Whether every queued epoch is durable.
+    pub fn is_stored(&self) -> bool {
+        self.stored_epoch >= self.queued_epoch
+    }
+
     /// Sends the local dirty bitmaps at the start of an initial sync.
-    pub(super) fn send_dirty_bitmaps(&mut self) -> Result<(), LinkError> {
-        self.copied = Writes::new(self.guest.disks().sizes().len());
+    pub fn begin_resync<P: Ports>(
+        &mut self,
+        disks: &impl Storage,
+        generation: u64,
+        peer: &mut Peer<P>,
+    ) -> Result<(), LinkError> {
+        forget_changes(disks);
+        self.copied = Writes::new(disks.sizes().len());
         (self.stored_epoch, self.queued_epoch) = (None, None);
-        let marks = self.guest.disks().marks();
-        if let Some(Connection { link, .. }) = &mut self.link {
+        let marks = disks.marks();
+        peer.send(|encoder| {
             for marked in &marks {
-                link.encoder().disk_marks(self.replica.generation, marked);
+                encoder.disk_marks(generation, marked);
             }
-            link.flush(&[])?;
-        }
-        Ok(())
+        })
     }
 
     /// Handles received resync data. A flush ends a batch.
-    pub(super) fn handle_disk_copy(&mut self) -> Result<(), LinkError> {
-        let disks = self.guest.disks();
+    pub fn handle_copy(&mut self, disks: &impl Storage, payload: &[u8]) -> Result<(), LinkError> {
         let sizes = disks.sizes();
+        disk_writes::decode(payload, &sizes, &mut self.copied)
+            .map_err(|error| LinkError::Violation(error.into()))?;
         if self.copied.is_flushed() {
-            disks.queue_batch(std::mem::replace(
-                &mut self.copied,
-                Writes::new(sizes.len()),
-            ));
+            let next = Writes::new(sizes.len());
+            disks.queue_batch(std::mem::replace(&mut self.copied, next));
         } else if self.copied.charged() as u64 > batch_charge_max(&sizes) {
             return Err(LinkError::UnexpectedFrame {
                 found: FrameKind::DiskCopy,
@@ -43,89 +68,134 @@ impl<P: Ports> Secondary<P> {
         Ok(())
     }
 
-    /// Drops the change record, because this host has missed writes.
-    pub(super) fn forget_changes(&self) {
-        self.guest.disks().with_changes(|record, _| record.clear());
-    }
-
-    /// Queues the disk writes of an acknowledged epoch. The `first` epoch also completes the resync.
-    pub(super) fn store_epoch(&mut self, epoch: u64, first: bool) {
-        let disks = self.guest.disks();
+    /// Queues the disk writes of the replica's last epoch. The `first` epoch also completes the resync.
+    pub fn store_epoch(&mut self, disks: &impl Storage, replica: &Replica, first: bool) {
         if !is_injected(Fault::SkipCommittedChanges) {
-            disks.with_changes(|record, _| record.mark(&self.replica.writes));
+            disks.with_changes(|record, _| record.mark(&replica.writes));
         }
-        if disks.copies() > 0 && (first || !self.replica.writes.is_empty()) {
-            disks.queue_epoch(epoch, &self.replica.writes);
-            self.queued_epoch = Some(epoch);
-        }
-    }
-
-    /// Replaces a storage daemon that has died between two epochs. The next write would otherwise cost the replica.
-    /// A promotion starts its own daemons.
-    pub(super) fn restart_storage_daemons(&self) {
-        if self.replica.is_complete() && self.link.is_some() && self.disks_until.is_none() {
-            self.guest.disks().reopen_lost_replicas();
+        if disks.copies() > 0 && (first || !replica.writes.is_empty()) {
+            disks.queue_epoch(replica.epoch, &replica.writes);
+            self.queued_epoch = Some(replica.epoch);
         }
     }
 
-    /// Reports durable writes to the primary. A write error invalidates the replica but never stops the guest.
-    pub(super) fn report_durable(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
-        if self.replica.is_complete() && self.link.is_none() {
-            // This may be the only copy of the guest. Keep it; a promotion checks whether the disks can be recovered.
-            return Ok(());
-        }
-        let Stored { batches, epoch } = match self.guest.disks().stored() {
-            Ok(stored) => stored,
-            // The outdate notice lets the primary continue unprotected without delay.
-            Err(lost) if self.replica.is_complete() => {
-                self.forget_changes();
-                self.send_outdate_notice(engine);
-                return Err(lost.into());
-            }
-            Err(foreign @ WritebackError::Foreign { .. }) => {
-                let (node, resource) = (&engine.spec.node, &engine.spec.resource);
-                let remedy =
-                    format!("to overwrite it, run on {node}: kemari invalidate {resource}");
-                self.reject_initial_sync(engine, format!("{foreign}; {remedy}"));
-                return Ok(());
-            }
-            Err(lost) => {
-                self.reject_initial_sync(engine, report::chain(&lost));
-                return Ok(());
-            }
-        };
+    /// Reports durable writes to the primary.
+    pub fn report<P: Ports>(
+        &mut self,
+        engine: &Engine<P>,
+        disks: &impl Storage,
+        Stored { batches, epoch }: Stored,
+        generation: u64,
+        peer: &mut Peer<P>,
+    ) -> Result<(), LinkError> {
         if batches == 0 && epoch.is_none() {
             return Ok(());
         }
         self.stored_epoch = epoch.or(self.stored_epoch);
         // The disk replicas become consistent with the first epoch.
-        let half_copies = !self.guest.disks().are_consistent();
-        engine
-            .shared_status
-            .update(|status| status.half_copies = half_copies);
-        let generation = self.replica.generation;
-        let Some(Connection { link, .. }) = &mut self.link else {
-            return Ok(());
-        };
-        for _ in 0..batches {
-            link.encoder()
-                .control(ControlKind::DiskCopied, generation, 0, &[]);
-        }
-        if let Some(epoch) = epoch {
-            link.encoder()
-                .control(ControlKind::DiskStored, generation, epoch, &[]);
-        }
-        if let Err(error) = link.flush(&[]) {
-            self.lose_link(engine, &error);
-        }
-        Ok(())
+        let half_copies = !disks.are_consistent();
+        (engine.shared_status).update(|status| status.half_copies = half_copies);
+        peer.send(|encoder| {
+            for _ in 0..batches {
+                encoder.control(ControlKind::DiskCopied, generation, 0, &[]);
+            }
+            if let Some(epoch) = epoch {
+                encoder.control(ControlKind::DiskStored, generation, epoch, &[]);
+            }
+        })
     }
 
     /// Repeats the last `DiskStored` after a reconnection, in case it was lost.
-    pub(super) fn resend_durable(&mut self) {
-        if let (Some(epoch), Some(Connection { link, .. })) = (self.stored_epoch, &mut self.link) {
-            link.encoder()
-                .control(ControlKind::DiskStored, self.replica.generation, epoch, &[]);
+    pub fn repeat_report<P: Ports>(&self, generation: u64, peer: &mut Peer<P>) {
+        if let (Some(epoch), Some(link)) = (self.stored_epoch, peer.link()) {
+            (link.encoder()).control(ControlKind::DiskStored, generation, epoch, &[]);
         }
     }
+
+    /// Opens the disks and replays the last epoch's writes. The disks stay open for a limited time. A failure leaves the replica
+    /// intact.
+    pub fn take_over<P: Ports>(
+        &mut self,
+        engine: &Engine<P>,
+        disks: &impl Storage,
+        replica: &mut Replica,
+        peer: &mut Peer<P>,
+    ) -> Refusal {
+        if self.open_until.is_some() {
+            return None;
+        }
+        let forgotten = is_injected(Fault::ForgetWrites).then(Writes::default);
+        let last = forgotten.as_ref().unwrap_or(&replica.writes);
+        // In a switchover, the former primary would time out during a key derivation.
+        let refusal = open(engine, disks, last, OtherHolders::Gone, &mut || {
+            if let Some(link) = peer.link() {
+                link.send_heartbeat(engine.now());
+            }
+        });
+        if refusal.is_none() {
+            replica.writes = Arc::default();
+            self.stored_epoch = (disks.copies() > 0).then_some(replica.epoch);
+            self.open_until = Some(engine.now() + PROMOTION_TIMEOUT);
+        }
+        refusal
+    }
+
+    /// Closes the disks after an abandoned promotion, so that another host can open them.
+    pub fn close(&mut self, disks: &impl Storage) {
+        if self.open_until.take().is_some() {
+            disks.close();
+        }
+    }
+}
+
+/// Drops the change record, because this host has missed writes.
+pub fn forget_changes(disks: &impl Storage) {
+    disks.with_changes(|record, _| record.clear());
+}
+
+/// Why a write error ends an initial sync.
+pub fn explain<P: Ports>(engine: &Engine<P>, error: &WritebackError) -> String {
+    let (node, resource) = (&engine.spec.node, &engine.spec.resource);
+    match error {
+        WritebackError::Foreign { .. } => {
+            format!("{error}; to overwrite it, run on {node}: kemari invalidate {resource}")
+        }
+        _ => report::chain(error),
+    }
+}
+
+/// Checks that the disks can be opened before a cold start changes anything.
+pub fn refuse_disks<P: Ports>(engine: &Engine<P>, disks: &impl Storage) -> Refusal {
+    let none = Writes::default();
+    let refusal = open(engine, disks, &none, OtherHolders::Live, &mut || ());
+    if refusal.is_none() {
+        disks.close();
+    }
+    refusal
+}
+
+fn open<P: Ports>(
+    engine: &Engine<P>,
+    disks: &impl Storage,
+    last: &Writes,
+    others: OtherHolders,
+    on_wait: &mut dyn FnMut(),
+) -> Refusal {
+    engine.shared_status.beat_ahead(DISK_IO_TIMEOUT);
+    let taken_over = disks.take_over_reporting(last, others, on_wait);
+    engine.shared_status.beat();
+    let error = taken_over.err()?;
+    let message = format!(
+        "{} cannot open the disks of {}: {}",
+        engine.spec.node,
+        engine.spec.resource,
+        report::chain(&error)
+    );
+    // Prefer a retryable error, because a failed promotion would destroy the last copy of the guest.
+    let code = if others == OtherHolders::Gone || error.is_transient() {
+        ErrorCode::DiskUnavailable
+    } else {
+        ErrorCode::EngineFailed
+    };
+    Some((code, message))
 }

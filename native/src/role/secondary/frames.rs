@@ -2,19 +2,17 @@
 
 use std::sync::Arc;
 
-use super::super::host_clocks::Arrival;
-use super::super::replica::ReplicaState;
-use super::super::{Engine, Ports};
-use super::Secondary;
-use super::connection::Connection;
+use super::test_restore::Verdict;
+use super::{Connection, Engine, Ports, Secondary, TestRestoreStage, drive_change};
 use crate::compare::Reason;
 use crate::disk::{DiskReplicas, Storage};
 use crate::fault::{Fault, is_injected};
-use crate::guest::{Devices, Memory};
+use crate::guest::{Devices, Memory, TestRestore};
 use crate::link::LinkError;
-use crate::wire::compare::Follow;
+use crate::role::host_clocks::Arrival;
+use crate::role::replica::ReplicaState;
 use crate::wire::disk_copies::decode_copies;
-use crate::wire::{ControlKind, FrameKind, Header, Step, disk_writes};
+use crate::wire::{ControlKind, FrameKind, Header, Step, TrialResult};
 
 /// Rejects frames that are invalid in this state. After a switchover, the old primary cannot send guest state. An
 /// initial sync cannot use an older generation than the connection's.
@@ -59,15 +57,36 @@ fn import_changes(disks: &impl Storage, header: &Header, entry: &[u8]) -> Result
 }
 
 impl<P: Ports> Secondary<P> {
+    /// Performs non-blocking I/O on the link, and handles the received frames. Closes the link if it has failed.
+    pub(super) fn serve_link(&mut self, engine: &Engine<P>) {
+        let handled = self.handle_frames(engine);
+        self.settle(engine, handled);
+    }
+
+    fn handle_frames(&mut self, engine: &Engine<P>) -> Result<(), LinkError> {
+        let Some(link) = self.peer.link() else {
+            return Ok(());
+        };
+        link.flush(&[])?;
+        // Frames received before a disconnection are still valid, so handle them before reporting the error.
+        let filled = link.fill();
+        if matches!(filled, Ok(true)) {
+            self.ingress_buffer.record_traffic(engine.now());
+        }
+        while self.handle_frame(engine)? {}
+        filled.map(|_| ())
+    }
+
     /// Handles one frame. Returns false if none is available.
     #[expect(clippy::too_many_lines, reason = "one arm for each kind of frame")]
-    pub(super) fn handle_frame(&mut self, engine: &Engine<P>) -> Result<bool, LinkError> {
+    fn handle_frame(&mut self, engine: &Engine<P>) -> Result<bool, LinkError> {
         let Some(Connection {
             link,
             engine_id,
             generation,
+            node,
             ..
-        }) = self.link.as_mut()
+        }) = self.peer.connection.as_mut()
         else {
             return Ok(false);
         };
@@ -103,16 +122,27 @@ impl<P: Ports> Secondary<P> {
             }
             FrameKind::Input => {
                 self.replica.note_input(frame.payload);
-                if (self.following.as_mut()).is_some_and(|it| !it.push_input(frame.payload)) {
-                    self.send_unmatched(Reason::Overflow.into())?;
+                if (self.comparison.following.as_mut())
+                    .is_some_and(|it| !it.push_input(frame.payload))
+                {
+                    (self.comparison).end(
+                        &self.replica,
+                        &mut self.peer,
+                        Reason::Overflow.into(),
+                    )?;
                 }
             }
             FrameKind::Follow => {
-                let request = Follow::decode(frame.payload);
-                self.follow(engine, &header, request)?;
+                let (comparison, replica) = (&mut self.comparison, &self.replica);
+                let request = comparison.parse(replica, &header, frame.payload)?;
+                if let Some(why) =
+                    comparison.follow(engine, &self.guest, &self.fingerprint, &request)
+                {
+                    comparison.end(replica, &mut self.peer, why)?;
+                }
             }
             FrameKind::Candidate => {
-                if let Some(following) = &mut self.following {
+                if let Some(following) = &mut self.comparison.following {
                     following.offer(frame.payload);
                 }
             }
@@ -131,10 +161,7 @@ impl<P: Ports> Secondary<P> {
                 self.guest.disks().receive(copies);
             }
             FrameKind::DiskCopy if self.replica.state == ReplicaState::Receiving => {
-                let sizes = self.guest.disks().sizes();
-                disk_writes::decode(frame.payload, &sizes, &mut self.copied)
-                    .map_err(|error| LinkError::Violation(error.into()))?;
-                self.handle_disk_copy()?;
+                self.disks.handle_copy(self.guest.disks(), frame.payload)?;
             }
             FrameKind::DiskChanges if self.replica.is_complete() => {
                 import_changes(self.guest.disks(), &header, frame.payload)?;
@@ -143,26 +170,45 @@ impl<P: Ports> Secondary<P> {
                 let limit = engine.sizes.device_state_bytes;
                 self.test_restore.append_state(frame.payload, limit)?;
             }
-            FrameKind::Trial => self.begin_test_restore(engine, header.epoch)?,
+            FrameKind::Trial => {
+                if let Some(verdict) = self.test_restore.begin(header.epoch)? {
+                    self.finish_test_restore(engine, verdict)?;
+                }
+            }
             FrameKind::Handover if self.replica.can_be_handed_over(&header) => {
                 let keeps = match frame.payload {
                     [] => None,
                     payload => Some(read_generation(header.kind, payload)?),
                 };
-                self.handle_handover(engine, &header, keeps)?;
+                self.role_reversal.accept(&mut self.replica, node, keeps)?;
+                self.confirm(engine, ControlKind::HandoverAck, &header)?;
             }
             FrameKind::Prepare if self.replica.state == ReplicaState::InSync => {
                 let generation = read_generation(header.kind, frame.payload)?;
-                self.prepare_role_reversal(engine, generation);
+                (self.role_reversal).prepare(engine, &mut self.guest, generation);
             }
-            FrameKind::DriveChange => {
-                let request = serde_json::from_slice(frame.payload);
-                self.prepare_drive_change(engine, header.epoch, request)?;
+            FrameKind::DriveChange if self.replica.state == ReplicaState::InSync => {
+                let (changes, guest, number) =
+                    (&mut self.drive_changes, &mut self.guest, header.epoch);
+                changes.cancel(guest, &mut self.assembly);
+                if let Err(why) =
+                    changes.prepare(engine, guest, &self.fingerprint, number, frame.payload)
+                {
+                    drive_change::send_result(
+                        &mut self.peer,
+                        self.replica.generation,
+                        number,
+                        &why,
+                    )?;
+                }
             }
+            FrameKind::DriveChange => return Err(drive_change::unexpected(header.kind)),
             FrameKind::DriveChangeCommit => self.commit_drive_change(engine)?,
-            FrameKind::DriveChangeCancel => self.cancel_drive_change(),
+            FrameKind::DriveChangeCancel => {
+                (self.drive_changes).cancel(&mut self.guest, &mut self.assembly);
+            }
             // The former primary has discarded the replica that it retained.
-            FrameKind::OutdateNotice if self.replica_holder.take().is_some() => {
+            FrameKind::OutdateNotice if self.role_reversal.holder.take().is_some() => {
                 self.publish_status(engine);
                 return Err(LinkError::Closed);
             }
@@ -190,19 +236,18 @@ impl<P: Ports> Secondary<P> {
     ) -> Result<(), LinkError> {
         self.assembly.expect(header.generation, header.epoch);
         self.replica.begin(header.generation, primary);
-        self.following = None;
+        self.comparison.following = None;
         self.settle_drive_change(engine)?;
         self.receiving_since = engine.now();
-        self.prepare_test_restore(engine);
-        self.forget_changes();
-        self.send_dirty_bitmaps()?;
+        self.test_restore = TestRestoreStage::prepare(engine, &self.guest);
+        (self.disks).begin_resync(self.guest.disks(), header.generation, &mut self.peer)?;
         self.publish_status(engine);
         Ok(())
     }
 
     /// Verifies, acknowledges and applies a complete transaction.
     fn handle_transaction(&mut self, engine: &Engine<P>, header: &Header) -> Result<(), LinkError> {
-        let Some(Connection { link, .. }) = self.link.as_mut() else {
+        let Some(link) = self.peer.link() else {
             return Ok(());
         };
         let transaction = self.assembly.transaction().expect("the step was Complete");
@@ -227,7 +272,7 @@ impl<P: Ports> Secondary<P> {
         for packet in transaction.packets() {
             engine.egress.observe(packet);
         }
-        if let Some(following) = &mut self.following {
+        if let Some(following) = &mut self.comparison.following {
             following.supersede(transaction);
         }
         // Keep sending heartbeats while applying a large transaction.
@@ -238,7 +283,7 @@ impl<P: Ports> Secondary<P> {
         self.replica
             .apply(self.guest.ram_mut(), transaction, arrival, meanwhile);
         self.replica.writes = Arc::new(self.assembly.reset());
-        self.store_epoch(header.epoch, first);
+        (self.disks).store_epoch(self.guest.disks(), &self.replica, first);
         if first {
             self.publish_status(engine);
         } else {
@@ -252,18 +297,39 @@ impl<P: Ports> Secondary<P> {
 
     /// Sends a confirmation. Publishes the status first, because the confirmation may trigger an immediate status
     /// query.
-    pub(super) fn confirm(
+    fn confirm(
         &mut self,
         engine: &Engine<P>,
         kind: ControlKind,
         header: &Header,
     ) -> Result<(), LinkError> {
         self.publish_status(engine);
-        if let Some(Connection { link, .. }) = &mut self.link {
-            link.encoder()
-                .control(kind, header.generation, header.epoch, &[]);
-            link.flush(&[])?;
+        (self.peer).send(|encoder| encoder.control(kind, header.generation, header.epoch, &[]))
+    }
+
+    /// Sends the result of the test restore. A failure discards the replica.
+    pub(super) fn finish_test_restore(
+        &mut self,
+        engine: &Engine<P>,
+        (epoch, failure): Verdict,
+    ) -> Result<(), LinkError> {
+        let generation = self.replica.generation;
+        self.test_restore = TestRestoreStage::Passed;
+        if let Some(why) = &failure {
+            self.discard_replica();
+            engine.report_error(format!("{} cannot host a replica: {why}", engine.spec.node));
+        } else {
+            tracing::info!(generation, epoch, "{} passed", P::TestRestore::NAME);
         }
+        if let Some(connection) = &mut self.peer.connection {
+            // The primary will disconnect. That error must not replace this one in the status.
+            connection.sync_rejected = failure.is_some();
+        }
+        let payload =
+            (TrialResult { failure }.to_payload()).expect("the message is truncated to fit");
+        let kind = ControlKind::TrialResult;
+        (self.peer).send(|encoder| encoder.control(kind, generation, epoch, &payload))?;
+        self.publish_status(engine);
         Ok(())
     }
 }

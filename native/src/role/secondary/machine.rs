@@ -1,39 +1,37 @@
 //! Adopts the running guest's definition if the local machine differs from it. That needs a new QEMU, so a secondary adopts
 //! a definition only while it has no usable replica.
 
-use super::super::admission::Admission;
-use super::super::{Adoption, Engine, PeerCaller, Ports};
-use super::Secondary;
-use crate::wire::RefuseCode;
+use super::{Engine, Ports};
+use crate::role::admission::Admission;
+use crate::role::refusals::Refusals;
+use crate::role::{Adoption, PeerCaller};
+use crate::wire::{Fingerprint, RefuseCode};
 
-impl<P: Ports> Secondary<P> {
-    /// Handles a primary whose machine differs from the local one. Returns the connection if QEMU must restart first.
-    pub(super) fn handle_mismatch(
-        &mut self,
-        engine: &Engine<P>,
-        caller: PeerCaller<P>,
-        admission: Admission,
-        mut message: String,
-    ) -> Option<PeerCaller<P>> {
-        let adoption = match admission {
-            Admission::Continue => Adoption::Unchanged(caller, None),
-            Admission::Fresh | Admission::Discard => {
-                engine.ports.adopt_definition(caller, &self.fingerprint)
+/// Handles a primary whose machine differs from the local one. Returns the connection if QEMU must restart first.
+pub fn handle_mismatch<P: Ports>(
+    engine: &Engine<P>,
+    own: &Fingerprint,
+    refusals: &mut Refusals,
+    caller: PeerCaller<P>,
+    admission: Admission,
+    mut message: String,
+) -> Option<PeerCaller<P>> {
+    let adoption = match admission {
+        Admission::Continue => Adoption::Unchanged(caller, None),
+        Admission::Fresh | Admission::Discard => engine.ports.adopt_definition(caller, own),
+    };
+    match adoption {
+        Adoption::Fetching => None,
+        Adoption::Restart(caller) => Some(caller),
+        Adoption::Unchanged(caller, failure) => {
+            if let Some(failure) = failure {
+                let node = &engine.spec.node;
+                message = format!(
+                    "{node} cannot use the running guest's definition: {failure}; {message}"
+                );
             }
-        };
-        match adoption {
-            Adoption::Fetching => None,
-            Adoption::Restart(caller) => Some(caller),
-            Adoption::Unchanged(caller, failure) => {
-                if let Some(failure) = failure {
-                    let node = &engine.spec.node;
-                    message = format!(
-                        "{node} cannot use the running guest's definition: {failure}; {message}"
-                    );
-                }
-                (self.refusals).refuse(engine, caller, RefuseCode::Fingerprint, message);
-                None
-            }
+            refusals.refuse(engine, caller, RefuseCode::Fingerprint, message);
+            None
         }
     }
 }

@@ -1,5 +1,18 @@
 //! The secondary role: receives, acknowledges and applies transactions until it is promoted.
+//!
+//! `Secondary` owns the parts and calls them. A part never sees `Secondary`: it borrows what it needs and returns what happened.
+//! Only these files implement `Secondary`, and each calls only those below it:
+//!
+//! | File | Job |
+//! |---|---|
+//! | `event_loop` | The order of events in one iteration |
+//! | `commands` | The supervisor's commands |
+//! | `promotion` | The change to the primary role |
+//! | `frames` | The primary's frames |
+//! | `connection` | The start and the end of a link |
+//! | this one | The parts, the changes of the replica that concern several of them, and the status |
 
+mod checks;
 mod commands;
 mod connection;
 mod disks;
@@ -9,29 +22,33 @@ mod follower;
 mod frames;
 mod ingress;
 mod machine;
+mod peer;
 mod promotion;
 mod role_reversal;
 mod test_restore;
 
 use std::time::Instant;
 
-use self::connection::Connection;
-use self::drive_change::NextDrive;
-use self::follower::Following;
-use self::role_reversal::{ReplicaHolder, Tracking};
+use self::disks::DiskState;
+use self::drive_change::DriveChanges;
+use self::follower::Comparison;
+use self::peer::{Connection, Peer};
+use self::role_reversal::{RoleReversal, Tracking};
 use self::test_restore::TestRestoreStage;
 use super::buffers::PrimaryBuffers;
 use super::ingress_buffer::IngressBuffer;
 use super::refusals::Refusals;
 use super::replica::{Replica, ReplicaState};
 use super::{
-    BufferSizes, Engine, Fatal, Next, PeerCaller, Ports, Ready, RoleStatus, SecondaryBuffers,
+    BufferSizes, Engine, Fatal, Next, Ports, RetainedReplica, RoleStatus, SecondaryBuffers,
 };
 use crate::control::messages::{GuestState, SyncProgress};
 use crate::control::{ReplyHandle, Role};
-use crate::disk::{Storage, Writes};
-use crate::guest::{Devices, Memory, Ram, RunControl, Start, Vm};
-use crate::link::{Accept, LinkError};
+use crate::disk::Storage;
+use crate::fault::{Fault, is_injected};
+use crate::guest::{Devices, Memory, Ram, RunControl, Vm};
+use crate::limits::FORWARD_TIMEOUT;
+use crate::link::LinkError;
 use crate::wire::{Assembler, Fingerprint};
 
 /// The state machine of the node that holds the replica.
@@ -40,30 +57,19 @@ pub struct Secondary<P: Ports> {
     fingerprint: Fingerprint,
     assembly: Assembler,
     replica: Replica,
-    link: Option<Connection<P>>,
+    peer: Peer<P>,
     test_restore: TestRestoreStage<P::TestRestore>,
     receiving_since: Instant,
     ingress_buffer: IngressBuffer,
     refusals: Refusals,
     /// Health checks that await QEMU's reply.
     health_checks: Vec<ReplyHandle>,
-    /// The last epoch that is durable on the local disk replicas.
-    stored_epoch: Option<u64>,
-    /// The last epoch that was queued for them.
-    queued_epoch: Option<u64>,
-    following: Option<Following<P::Vm>>,
-    /// The disk resync batch being received.
-    copied: Writes,
-    next_drive: Option<NextDrive>,
-    tracking: Tracking,
-    /// The former primary, if it may hold a replica after a role reversal.
-    replica_holder: Option<ReplicaHolder>,
-    /// After a role reversal, inbound packets are forwarded to the new primary until this time.
-    forwarding_until: Option<Instant>,
+    comparison: Comparison<P>,
+    disks: DiskState,
+    drive_changes: DriveChanges,
+    role_reversal: RoleReversal,
     /// Buffers for a later promotion.
     primary_buffers: PrimaryBuffers,
-    /// The disks are open for a promotion. They are closed if it has not happened by this time.
-    disks_until: Option<Instant>,
 }
 
 /// The result of one event loop iteration.
@@ -94,6 +100,39 @@ impl<P: Ports> Secondary<P> {
         Ok(secondary)
     }
 
+    /// Creates an in-sync secondary from the state retained in a role reversal.
+    pub fn from_retained(engine: &Engine<P>, retained: RetainedReplica<P>) -> Self {
+        let mut secondary = Self::from_parts(
+            engine,
+            retained.guest,
+            retained.fingerprint,
+            retained.secondary_buffers,
+        );
+        let RetainedReplica {
+            generation,
+            new_primary,
+            ..
+        } = retained;
+        // The standby QEMU may have started before the limit changed.
+        (secondary.guest).set_time_catch_up(engine.spec.time_catch_up_max());
+        secondary.assembly.expect(generation, 1);
+        secondary.replica.begin(generation, new_primary);
+        secondary
+            .replica
+            .keep(retained.device_state, retained.captured);
+        secondary.role_reversal.forwarding_until = Some(engine.now() + FORWARD_TIMEOUT);
+        secondary.peer.connection = retained.link.map(|link| Connection {
+            link,
+            generation,
+            engine_id: new_primary,
+            node: retained.node,
+            kernel: retained.kernel,
+            sync_rejected: false,
+        });
+        secondary.publish_status(engine);
+        secondary
+    }
+
     fn from_parts(
         engine: &Engine<P>,
         guest: P::Vm,
@@ -110,7 +149,7 @@ impl<P: Ports> Secondary<P> {
             guest,
             fingerprint,
             replica: Replica::default(),
-            link: None,
+            peer: Peer { connection: None },
             test_restore: TestRestoreStage::Absent,
             receiving_since: now,
             ingress_buffer: IngressBuffer::new(
@@ -120,15 +159,10 @@ impl<P: Ports> Secondary<P> {
             ),
             refusals: Refusals::default(),
             health_checks: Vec::new(),
-            stored_epoch: None,
-            queued_epoch: None,
-            following: None,
-            copied: Writes::default(),
-            next_drive: None,
-            tracking: Tracking::default(),
-            replica_holder: None,
-            forwarding_until: None,
-            disks_until: None,
+            comparison: Comparison { following: None },
+            disks: DiskState::default(),
+            drive_changes: DriveChanges::default(),
+            role_reversal: RoleReversal::default(),
         };
         engine.publish_guest(&secondary.guest);
         engine.shared_status.update(|status| {
@@ -141,31 +175,6 @@ impl<P: Ports> Secondary<P> {
         secondary
     }
 
-    /// Starts QEMU in incoming mode and handles the pending connection, if there is one.
-    ///
-    /// # Errors
-    /// If QEMU fails to start.
-    pub fn start(engine: &Engine<P>, caller: Option<PeerCaller<P>>) -> Result<Self, Fatal> {
-        Self::with_guest(engine, engine.start_guest(Start::Incoming)?, caller)
-    }
-
-    /// Like [`Self::new`], and handles the pending connection, if there is one.
-    ///
-    /// # Errors
-    /// If the files that the guest boots from cannot be read.
-    pub fn with_guest(
-        engine: &Engine<P>,
-        guest: P::Vm,
-        caller: Option<PeerCaller<P>>,
-    ) -> Result<Self, Fatal> {
-        let mut secondary = Self::new(engine, guest)?;
-        if let Some(caller) = caller {
-            // If QEMU must restart once more, the connection closes and the primary redials.
-            drop(secondary.handle_connection(engine, caller));
-        }
-        Ok(secondary)
-    }
-
     /// The replica that a promotion would resume.
     pub fn replica(&self) -> &Replica {
         &self.replica
@@ -173,68 +182,51 @@ impl<P: Ports> Secondary<P> {
 
     /// Whether a primary is connected.
     pub fn is_connected(&self) -> bool {
-        self.link.is_some()
+        self.peer.is_connected()
     }
 
-    /// Runs one iteration of the event loop.
-    ///
-    /// # Errors
-    /// [`Fatal`] if QEMU or its swtpm is lost.
-    pub fn step(
-        mut self: Box<Self>,
-        engine: &mut Engine<P>,
-        ready: Ready,
-    ) -> Result<StepOutcome<P>, Fatal> {
-        engine.shared_status.beat();
-        if ready.link {
-            self.serve_link(engine);
+    /// Whether the follower is ahead, and whether it is lost.
+    #[cfg(test)]
+    pub(crate) fn follower_state(&self) -> (bool, bool) {
+        (self.comparison.is_ahead(), self.comparison.is_lost())
+    }
+
+    /// Discards the replica and the result of its test restore.
+    fn discard_replica(&mut self) {
+        self.replica.discard();
+        self.comparison.following = None;
+        (self.drive_changes).cancel(&mut self.guest, &mut self.assembly);
+        self.role_reversal.holder = None;
+        self.test_restore = TestRestoreStage::Absent;
+    }
+
+    /// Records that the primary's guest has the prepared drive change.
+    fn commit_drive_change(&mut self, engine: &Engine<P>) -> Result<(), LinkError> {
+        self.drive_changes.commit(&self.guest, &mut self.assembly)?;
+        if is_injected(Fault::ReplaceBeforeCheckpoint) {
+            return self.settle_drive_change(engine);
         }
-        self.answer_health_checks()?;
-        self.restart_storage_daemons();
-        self.report_durable(engine)?;
-        self.advance_follower(engine);
-        self.advance_tracking(engine);
-        self.advance_drive_change(engine);
-        self.maintain_link(engine);
-        if ready.inbound {
-            self.read_inbound(engine)?;
+        Ok(())
+    }
+
+    /// Gives the waiting QEMU the drives of the primary's guest. Call this when that guest's state is about to replace the
+    /// replica.
+    fn settle_drive_change(&mut self, engine: &Engine<P>) -> Result<(), LinkError> {
+        let Some(next) = (self.drive_changes).settle(&mut self.guest, &mut self.assembly)? else {
+            return Ok(());
+        };
+        // The follower has the previous drives. The checkpoint that is about to be applied supersedes it.
+        self.comparison.following = None;
+        (self.fingerprint, self.role_reversal.tracking) = (next.fingerprint, Tracking::Off);
+        (self.guest).set_time_catch_up(engine.spec.time_catch_up_max());
+        if let Err(error) = engine.ports.record_drive_change(&next.change) {
+            engine.report_error(format!(
+                "{error}; a cold boot on this node may restore the previous medium"
+            ));
         }
-        if !self.is_forwarding(engine.now()) {
-            engine.egress.set_active(false);
-        }
-        self.notice_silence(engine);
-        if self.disks_until.is_some_and(|until| engine.now() >= until) {
-            self.close_disks();
-        }
-        if ready.guest_exited {
-            return Err(self.guest.exit_error().into());
-        }
-        if let Err(lost) = self.guest.check_helpers() {
-            // This replica can never resume. The notice lets the primary continue unprotected without delay.
-            if self.replica.is_complete() {
-                self.send_outdate_notice(engine);
-            }
-            return Err(lost.into());
-        }
-        if ready.commands {
-            while let Some(caller) = engine.listener.caller() {
-                if let Some(caller) = self.handle_connection(engine, caller) {
-                    self.lose_link(engine, &LinkError::Replaced);
-                    self.discard_replica();
-                    self.publish_status(engine);
-                    engine.handle_memory();
-                    return Ok(StepOutcome::Leave(Next::Secondary(Some(caller))));
-                }
-            }
-            self.advance_test_restore(engine);
-            while let Ok(order) = engine.commands.try_recv() {
-                match self.dispatch(engine, order)? {
-                    StepOutcome::Stay(secondary) => self = secondary,
-                    leave @ StepOutcome::Leave(_) => return Ok(leave),
-                }
-            }
-        }
-        Ok(StepOutcome::Stay(self))
+        engine.publish_guest(&self.guest);
+        tracing::info!(change = ?next.change, "changed a drive of the replica");
+        Ok(())
     }
 
     fn publish_status(&self, engine: &Engine<P>) {
@@ -250,10 +242,11 @@ impl<P: Ports> Secondary<P> {
             self.replica.state == ReplicaState::Receiving && self.replica.sync_bytes > 0;
         let progress = is_receiving.then(|| self.progress(engine.now()));
         let swap_generation = self
-            .replica_holder
+            .role_reversal
+            .holder
             .as_ref()
             .map(|replica_holder| replica_holder.generation);
-        self.publish_follower(engine);
+        self.comparison.publish(engine);
         let half_copies = !self.guest.disks().are_consistent();
         engine.shared_status.update(|status| {
             status.half_copies = half_copies;

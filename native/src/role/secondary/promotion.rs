@@ -1,165 +1,51 @@
 //! Promotion. A hot promotion resumes a complete replica, and a cold promotion boots the guest from its disks.
 
-use std::sync::Arc;
-
-use super::super::PrimaryBuffers;
-use super::super::primary::{PeerReplica, PrimaryInit};
-use super::super::replica::ReplicaState;
-use super::super::{Engine, Fatal, Next, Ports, Primary};
-use super::Secondary;
-use super::role_reversal::{ReplicaHolder, Tracking};
+use super::checks::{Refusal, refuse_hot};
+use super::role_reversal::ReplicaHolder;
+use super::{Engine, Fatal, Next, Ports, PrimaryBuffers, Secondary, Tracking};
 use crate::control::messages::PromotionTimes;
 use crate::control::{ErrorCode, PromoteMode, ReplyHandle};
-use crate::disk::{DiskReplicas, OtherHolders, Storage, Writes};
+use crate::disk::Storage;
 use crate::fault::{Fault, is_injected};
 use crate::guest::{Devices, Drives, GuestError, Memory, Network, RunControl, Vm};
-use crate::limits::{DISK_IO_TIMEOUT, PROMOTION_TIMEOUT};
 use crate::release::{Promoted, Solo};
 use crate::report;
+use crate::role::Primary;
+use crate::role::primary::{PeerReplica, PrimaryInit};
+use crate::role::replica::ReplicaState;
 
 impl<P: Ports> Secondary<P> {
-    pub(super) fn refuse_hot(
-        &self,
+    /// The first step of a hot promotion: disconnects the old primary and takes over the disks.
+    pub(super) fn prepare_hot(
+        &mut self,
         engine: &Engine<P>,
         generation: u64,
-        known_connections: Option<u64>,
-    ) -> Option<(ErrorCode, String)> {
-        let is_known = known_connections.is_none_or(|known| known == engine.connections());
-        if !is_known && !is_injected(Fault::StaleEarlyResume) {
-            let message = format!(
-                "promotion cancelled: a primary of {} has connected since the request",
-                engine.spec.resource
-            );
-            return Some((ErrorCode::PeerIsPrimary, message));
-        }
-        if !self.replica.is_complete() && !is_injected(Fault::PromoteAnything) {
-            let how_far = match self.replica.state {
-                ReplicaState::Receiving => {
-                    format!("receiving, {}%", self.progress(engine.now()).percent)
-                }
-                _ => "empty".to_owned(),
-            };
-            let message = format!(
-                "the replica of {} on {} is not complete ({how_far}); wait for the initial sync",
-                engine.spec.resource, engine.spec.node
-            );
-            return Some((ErrorCode::ReplicaIncomplete, message));
-        }
-        if let Some(ReplicaHolder {
-            generation: due, ..
-        }) = self.replica_holder
-            && generation != due
-        {
-            let message = format!(
-                "the switchover requires generation {due}, not {generation}: the former primary holds a replica for it"
-            );
-            return Some((ErrorCode::StaleGeneration, message));
-        }
-        (generation <= self.replica.generation).then(|| {
-            let message = format!(
-                "generation {generation} is not above the replica's generation {}",
-                self.replica.generation
-            );
-            (ErrorCode::StaleGeneration, message)
-        })
-    }
-
-    /// Opens the disks and replays the last epoch's writes, as the first step of a promotion. The disks stay open for a
-    /// limited time. On failure, returns the reason and leaves the replica intact.
-    pub(super) fn take_over_disks(&mut self, engine: &Engine<P>) -> Option<(ErrorCode, String)> {
-        self.cut_link(engine);
-        let refusal = self.prepare_follower();
-        if refusal.is_some() || self.disks_until.is_some() {
+        connections: Option<u64>,
+    ) -> Refusal {
+        let (holder, percent) = (
+            self.role_reversal.holder.as_ref(),
+            self.progress(engine.now()).percent,
+        );
+        let refusal = refuse_hot(
+            engine,
+            &self.replica,
+            holder,
+            percent,
+            generation,
+            connections,
+        );
+        if refusal.is_some() {
             return refusal;
         }
-        let forgotten = is_injected(Fault::ForgetWrites).then(Writes::default);
-        let last = forgotten.as_ref().unwrap_or(&self.replica.writes);
-        // In a switchover, the former primary would time out during a key derivation.
-        let mut connection = self.link.take();
-        let refusal = self.open_disks(engine, last, OtherHolders::Gone, &mut || {
-            if let Some(connection) = &mut connection {
-                connection.link.send_heartbeat(engine.now());
-            }
-        });
-        self.link = connection;
-        if refusal.is_none() {
-            self.replica.writes = Arc::default();
-            let has_copies = self.guest.disks().copies() > 0;
-            self.stored_epoch = has_copies.then_some(self.replica.epoch);
-            self.disks_until = Some(engine.now() + PROMOTION_TIMEOUT);
+        // After a switchover the link stays open to carry forwarded packets.
+        if self.replica.state != ReplicaState::HandedOver {
+            // A promotion abandons a role reversal that is only prepared.
+            self.role_reversal.tracking = Tracking::Off;
+            self.close_link(engine, None);
         }
-        refusal
-    }
-
-    /// Disconnects the old primary. After a switchover the link stays open to carry forwarded packets.
-    fn cut_link(&mut self, engine: &Engine<P>) {
-        if self.replica.state != ReplicaState::HandedOver && self.link.take().is_some() {
-            self.assembly.abandon();
-            self.tracking = Tracking::Off;
-            self.interrupt_drive_change();
-            engine.publish_peer(false, None, None);
-        }
-    }
-
-    /// Closes the disks after an abandoned promotion, so that another host can open them.
-    pub(super) fn close_disks(&mut self) {
-        if self.disks_until.take().is_some() {
-            self.guest.disks().close();
-        }
-    }
-
-    /// Checks that the disks can be opened before a cold start changes anything.
-    pub(super) fn refuse_disks(&self, engine: &Engine<P>) -> Option<(ErrorCode, String)> {
-        let refusal = self.open_disks(engine, &Writes::default(), OtherHolders::Live, &mut || ());
-        if refusal.is_none() {
-            self.guest.disks().close();
-        }
-        refusal
-    }
-
-    fn open_disks(
-        &self,
-        engine: &Engine<P>,
-        last: &Writes,
-        others: OtherHolders,
-        on_wait: &mut dyn FnMut(),
-    ) -> Option<(ErrorCode, String)> {
-        engine.shared_status.beat_ahead(DISK_IO_TIMEOUT);
-        let taken_over = self
-            .guest
-            .disks()
-            .take_over_reporting(last, others, on_wait);
-        engine.shared_status.beat();
-        let error = taken_over.err()?;
-        let message = format!(
-            "{} cannot open the disks of {}: {}",
-            engine.spec.node,
-            engine.spec.resource,
-            report::chain(&error)
-        );
-        // Prefer a retryable error, because a failed promotion would destroy the last copy of the guest.
-        let code = if others == OtherHolders::Gone || error.is_transient() {
-            ErrorCode::DiskUnavailable
-        } else {
-            ErrorCode::EngineFailed
-        };
-        Some((code, message))
-    }
-
-    pub(super) fn refuse_cold(&self, engine: &Engine<P>) -> Option<(ErrorCode, String)> {
-        if let Some(connection) = &self.link {
-            let message = format!(
-                "cannot cold-start: {} is already running {}",
-                connection.node, engine.spec.resource
-            );
-            return Some((ErrorCode::PeerIsPrimary, message));
-        }
-        self.replica.is_complete().then(|| {
-            let message =
-                "cannot cold-start: this node has a complete replica; use a hot promotion"
-                    .to_owned();
-            (ErrorCode::WrongRole, message)
-        })
+        let (disks, replica, peer) = (self.guest.disks(), &mut self.replica, &mut self.peer);
+        (self.comparison.prepare_promotion())
+            .or_else(|| self.disks.take_over(engine, disks, replica, peer))
     }
 
     pub(super) fn promote_hot(
@@ -169,7 +55,7 @@ impl<P: Ports> Secondary<P> {
         reply: ReplyHandle,
     ) -> Result<Next<P>, Fatal> {
         engine.egress.set_active(true);
-        if self.is_follower_ahead() {
+        if self.comparison.is_ahead() {
             return self.promote_follower(engine, generation, reply);
         }
         if self.replica.ended {
@@ -182,7 +68,8 @@ impl<P: Ports> Secondary<P> {
             .expect("a complete replica has a capture time");
         let gap = started.saturating_duration_since(captured.at);
         // If the former primary holds a replica, new output must wait for its acks. That includes the writes of the load.
-        let is_kept = self.replica_holder.is_some() && !is_injected(Fault::IgnoreSourceReplica);
+        let is_kept =
+            self.role_reversal.holder.is_some() && !is_injected(Fault::IgnoreSourceReplica);
         if is_kept {
             self.guest.disks().hold();
         }
@@ -201,7 +88,7 @@ impl<P: Ports> Secondary<P> {
         self.guest.resume()?;
         self.serve_link(engine);
         if permit.is_some() {
-            self.link = None;
+            self.peer.connection = None;
         }
         let [latest, earlier] = &self.replica.inputs;
         let mut buffered = 0;
@@ -237,10 +124,10 @@ impl<P: Ports> Secondary<P> {
             fingerprint: self.fingerprint,
             primary_buffers: self.primary_buffers,
         };
-        let primary = match (permit, self.replica_holder.take()) {
+        let primary = match (permit, self.role_reversal.holder.take()) {
             (Some(permit), _) => Primary::begin(engine, self.guest, permit, beginning),
             (None, Some(ReplicaHolder { generation, node })) => {
-                let (link, kernel) = match self.link.take() {
+                let (link, kernel) = match self.peer.connection.take() {
                     Some(connection) => (Some(connection.link), connection.kernel),
                     None => (None, None),
                 };
@@ -264,6 +151,53 @@ impl<P: Ports> Secondary<P> {
         Ok(Next::Primary(Box::new(primary)))
     }
 
+    /// Promotes the follower, whose state is the only one that covers the matched output.
+    ///
+    /// The former primary holds no replica, even if it has prepared a role reversal. It offers the guest only after a final
+    /// checkpoint, and that would have superseded the follower.
+    fn promote_follower(
+        mut self,
+        engine: &mut Engine<P>,
+        generation: u64,
+        reply: ReplyHandle,
+    ) -> Result<Next<P>, Fatal> {
+        let started = engine.now();
+        let follower = self.comparison.take_promotable();
+        let follower = follower.expect("prepare_promotion has found the follower");
+        self.guest.cancel_change();
+        if let Err(error) = follower.vm.replace(&mut self.guest) {
+            reply.error(ErrorCode::EngineFailed, report::chain(&error));
+            return Err(error.into());
+        }
+        self.guest.announce()?;
+        self.guest.resume()?;
+        let buffered = self.ingress_buffer.recent(engine.now());
+        let queries = engine.egress.membership_queries();
+        let inputs = follower.inputs.waiting().chain(buffered);
+        for packet in inputs.chain(queries.iter().map(Vec::as_slice)) {
+            self.guest.deliver(packet).map_err(Fatal::Network)?;
+        }
+        self.guest.start_vnc();
+        let total = engine.now().saturating_duration_since(started);
+        let total = u64::try_from(total.as_micros()).unwrap_or(u64::MAX);
+        engine.promotion = Some(PromotionTimes { load: 0, total });
+        tracing::info!(
+            generation,
+            from_epoch = self.replica.epoch,
+            replayed = follower.unsent.len(),
+            "promoted the follower"
+        );
+        let beginning = PrimaryInit {
+            fingerprint: self.fingerprint,
+            primary_buffers: self.primary_buffers,
+        };
+        let permit = Solo::promoted(Promoted::ordered(generation));
+        let primary =
+            Primary::begin_with_backlog(engine, self.guest, permit, &follower.unsent, beginning);
+        reply.promoted(PromoteMode::Hot);
+        Ok(Next::Primary(Box::new(primary)))
+    }
+
     /// Replays acknowledged output that the primary may not have released.
     fn send_unreleased(&self, engine: &mut Engine<P>, permit: Promoted) {
         if !is_injected(Fault::NoReplay) {
@@ -279,7 +213,7 @@ impl<P: Ports> Secondary<P> {
         generation: u64,
         reply: ReplyHandle,
     ) -> Next<P> {
-        self.link = None;
+        self.peer.connection = None;
         let promotion = Promoted::ordered(generation);
         self.send_unreleased(engine, promotion);
         tracing::info!(

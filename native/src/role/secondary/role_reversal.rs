@@ -2,20 +2,17 @@
 
 use std::time::Instant;
 
-use super::super::primary::RetainedReplica;
-use super::super::replica::{Replica, ReplicaState};
-use super::super::{Engine, Ports};
-use super::Secondary;
-use super::connection::Connection;
-use crate::guest::{Memory, RunControl};
-use crate::limits::{FORWARD_TIMEOUT, MIRRORING_BACKLOG_MAX_BYTES};
+use super::{Connection, Engine, Peer, Ports};
+use crate::guest::{GuestError, Memory};
+use crate::limits::MIRRORING_BACKLOG_MAX_BYTES;
 use crate::link::LinkError;
 use crate::report;
-use crate::wire::{ControlKind, FrameKind, Header};
+use crate::role::replica::{Replica, ReplicaState};
+use crate::wire::{ControlKind, FrameKind};
 
 /// State of dirty tracking on the target. It must be active before the guest resumes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) enum Tracking {
+pub enum Tracking {
     /// Tracking is disabled.
     #[default]
     Off,
@@ -27,104 +24,79 @@ pub(super) enum Tracking {
 
 /// The former primary that holds a replica. Also set if the link failed after the preparation, when it may hold one.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct ReplicaHolder {
+pub struct ReplicaHolder {
     /// The generation that this node must start.
-    pub(super) generation: u64,
+    pub generation: u64,
     /// Its name. It counts as the holder even if the peer list lacks it.
-    pub(super) node: String,
+    pub node: String,
 }
 
-impl<P: Ports> Secondary<P> {
-    /// Creates an in-sync secondary from the state retained in a role reversal.
-    pub fn from_retained(engine: &Engine<P>, retained: RetainedReplica<P>) -> Self {
-        let mut secondary = Self::from_parts(
-            engine,
-            retained.guest,
-            retained.fingerprint,
-            retained.secondary_buffers,
-        );
-        let RetainedReplica {
-            generation,
-            new_primary,
-            ..
-        } = retained;
-        // The standby QEMU may have started before the limit changed.
-        (secondary.guest).set_time_catch_up(engine.spec.time_catch_up_max());
-        secondary.assembly.expect(generation, 1);
-        secondary.replica.begin(generation, new_primary);
-        secondary
-            .replica
-            .keep(retained.device_state, retained.captured);
-        secondary.forwarding_until = Some(engine.now() + FORWARD_TIMEOUT);
-        secondary.link = retained.link.map(|link| Connection {
-            link,
-            generation,
-            engine_id: new_primary,
-            node: retained.node,
-            kernel: retained.kernel,
-            sync_rejected: false,
-        });
-        secondary.publish_status(engine);
-        secondary
-    }
+/// A role reversal that is being prepared, or has just happened.
+#[derive(Default)]
+pub struct RoleReversal {
+    pub tracking: Tracking,
+    pub holder: Option<ReplicaHolder>,
+    /// On the former primary, inbound packets are forwarded to the new primary until this time.
+    pub forwarding_until: Option<Instant>,
+}
 
+impl RoleReversal {
     /// Handles the primary's request to prepare a role reversal.
-    pub(super) fn prepare_role_reversal(&mut self, engine: &Engine<P>, generation: u64) {
-        if !self.guest.tracks_without_full_capture() {
+    pub fn prepare<P: Ports>(&mut self, engine: &Engine<P>, guest: &mut P::Vm, generation: u64) {
+        if !guest.tracks_without_full_capture() {
             // No reply is needed. The primary's preparation times out shortly.
             return;
         }
-        match self.guest.track() {
+        match guest.track() {
             Ok(()) => self.tracking = Tracking::Beginning { generation },
-            Err(error) => self.abort_role_reversal(engine, &report::chain(&error)),
+            Err(error) => self.abort(engine, &error),
         }
     }
 
     /// Write-protects the next part of RAM. Sends `Prepared` after the last part.
-    pub(super) fn advance_tracking(&mut self, engine: &Engine<P>) {
+    pub fn advance<P: Ports>(
+        &mut self,
+        engine: &Engine<P>,
+        guest: &mut P::Vm,
+        replica: &Replica,
+        peer: &mut Peer<P>,
+    ) -> Result<(), LinkError> {
         let Tracking::Beginning { generation } = self.tracking else {
-            return;
+            return Ok(());
         };
-        match self.guest.track_more() {
+        match guest.track_more() {
             Ok(false) => {}
             Ok(true) => {
                 self.tracking = Tracking::On { generation };
-                let Some(Connection { link, .. }) = &mut self.link else {
-                    return;
-                };
-                let Replica {
-                    generation, epoch, ..
-                } = self.replica;
-                link.encoder()
-                    .control(ControlKind::Prepared, generation, epoch, &[]);
-                if let Err(error) = link.flush(&[]) {
-                    self.lose_link(engine, &error);
-                }
+                let kind = ControlKind::Prepared;
+                peer.send(|encoder| encoder.control(kind, replica.generation, replica.epoch, &[]))?;
             }
-            Err(error) => self.abort_role_reversal(engine, &report::chain(&error)),
+            Err(error) => self.abort(engine, &error),
         }
+        Ok(())
     }
 
-    fn abort_role_reversal(&mut self, engine: &Engine<P>, why: &str) {
+    fn abort<P: Ports>(&mut self, engine: &Engine<P>, error: &GuestError) {
         self.tracking = Tracking::Off;
+        let why = report::chain(error);
         engine.report_error(format!(
             "failed to prepare the role reversal on the switchover target: {why}"
         ));
     }
 
-    /// Accepts the switchover. `keeps` is the new generation if the former primary retains a replica.
-    pub(super) fn handle_handover(
+    /// Accepts the switchover from `node`. `keeps` is the new generation if that node retains a replica.
+    pub fn accept(
         &mut self,
-        engine: &Engine<P>,
-        header: &Header,
+        replica: &mut Replica,
+        node: &str,
         keeps: Option<u64>,
     ) -> Result<(), LinkError> {
-        self.replica_holder = match (keeps, self.tracking, &self.link) {
-            (None, ..) => None,
-            (Some(generation), Tracking::On { generation: due }, Some(connection))
-                if generation == due && generation > self.replica.generation =>
+        self.holder = match (keeps, self.tracking) {
+            (None, _) => None,
+            (Some(generation), Tracking::On { generation: due })
+                if generation == due && generation > replica.generation =>
             {
-                let node = connection.node.clone();
+                let node = node.to_owned();
                 Some(ReplicaHolder { generation, node })
             }
             _ => {
@@ -134,40 +106,44 @@ impl<P: Ports> Secondary<P> {
                 });
             }
         };
-        self.replica.state = ReplicaState::HandedOver;
-        self.confirm(engine, ControlKind::HandoverAck, header)
+        replica.state = ReplicaState::HandedOver;
+        Ok(())
     }
 
     /// Handles a disconnection from `node` after a role reversal was prepared. That node may already have become a
     /// replica. After a promotion, output must therefore wait for its acks or for confirmation that it is outdated.
-    pub(super) fn interrupt_role_reversal(&mut self, node: &str) {
+    pub fn lose_link(&mut self, replica: &Replica, node: &str) {
         let tracking = std::mem::take(&mut self.tracking);
-        if let (Tracking::On { generation }, ReplicaState::InSync) = (tracking, self.replica.state)
-            && generation > self.replica.generation
+        if let (Tracking::On { generation }, ReplicaState::InSync) = (tracking, replica.state)
+            && generation > replica.generation
         {
             let node = node.to_owned();
-            self.replica_holder = Some(ReplicaHolder { generation, node });
+            self.holder = Some(ReplicaHolder { generation, node });
         }
     }
 
     /// Whether inbound packets still need forwarding to the new primary.
-    pub(super) fn is_forwarding(&mut self, now: Instant) -> bool {
+    pub fn is_forwarding<P: Ports>(
+        &mut self,
+        replica: &Replica,
+        peer: &Peer<P>,
+        now: Instant,
+    ) -> bool {
         // The new primary has released its first epoch, so the switches have learned the guest's location.
-        let is_known = self.replica.epoch > 1;
+        let is_known = replica.epoch > 1;
         self.forwarding_until = (self.forwarding_until).filter(|&until| !is_known && now < until);
-        self.forwarding_until.is_some() && self.link.is_some()
+        self.forwarding_until.is_some() && peer.is_connected()
     }
+}
 
-    /// Forwards a packet to the new primary and records it as a mirrored input.
-    pub(super) fn forward(&mut self, packet: &[u8]) {
-        self.replica.note_input(packet);
-        if let Some(Connection {
-            link, generation, ..
-        }) = &mut self.link
-            && link.outgoing.pending_bytes() <= MIRRORING_BACKLOG_MAX_BYTES
-        {
-            link.encoder()
-                .control(ControlKind::Input, *generation, self.replica.epoch, packet);
-        }
+/// Forwards a packet to the new primary and records it as a mirrored input.
+pub fn forward<P: Ports>(replica: &mut Replica, peer: &mut Peer<P>, packet: &[u8]) {
+    replica.note_input(packet);
+    if let Some(Connection {
+        link, generation, ..
+    }) = &mut peer.connection
+        && link.outgoing.pending_bytes() <= MIRRORING_BACKLOG_MAX_BYTES
+    {
+        (link.encoder()).control(ControlKind::Input, *generation, replica.epoch, packet);
     }
 }

@@ -6,17 +6,18 @@
 //!                                      └─ failed: the replica is discarded, and the primary disconnects
 //! ```
 
-use super::super::{Engine, Ports};
-use super::Secondary;
-use super::connection::Connection;
+use super::{Engine, Ports};
 use crate::guest::TestRestore;
 use crate::link::LinkError;
 use crate::report;
-use crate::wire::{ControlKind, FrameKind, TrialResult};
+use crate::wire::FrameKind;
+
+/// The epoch of a finished test restore, and why it failed, if it did.
+pub type Verdict = (u64, Option<String>);
 
 /// Progress of the test restore.
 #[derive(Debug)]
-pub(super) enum TestRestoreStage<T> {
+pub enum TestRestoreStage<T> {
     /// No initial sync is in progress.
     Absent,
     /// The temporary QEMU is starting, or failed to start. The device state is being received.
@@ -32,7 +33,7 @@ pub(super) enum TestRestoreStage<T> {
 
 impl<T> TestRestoreStage<T> {
     /// Rejects pages during the test restore. Rejects transactions until it has passed, unless the replica is complete.
-    pub(super) fn check_frame(&self, found: FrameKind, is_complete: bool) -> Result<(), LinkError> {
+    pub fn check_frame(&self, found: FrameKind, is_complete: bool) -> Result<(), LinkError> {
         let state = match (self, found) {
             (Self::Loading { .. }, _) => "a test restore is in progress",
             (Self::Passed, _) | (_, FrameKind::SyncPages) => return Ok(()),
@@ -43,7 +44,7 @@ impl<T> TestRestoreStage<T> {
     }
 
     /// Appends a piece of the device state, which is limited to `limit` bytes in total.
-    pub(super) fn append_state(&mut self, piece: &[u8], limit: usize) -> Result<(), LinkError> {
+    pub fn append_state(&mut self, piece: &[u8], limit: usize) -> Result<(), LinkError> {
         match self {
             Self::Preparing { device_state, .. } if device_state.len() + piece.len() <= limit => {
                 device_state.extend_from_slice(piece);
@@ -61,39 +62,32 @@ fn load_error(why: &str) -> String {
     format!("its QEMU cannot load the state: {why}")
 }
 
-impl<P: Ports> Secondary<P> {
+impl<T: TestRestore> TestRestoreStage<T> {
     /// Starts the temporary QEMU in parallel with the initial sync.
-    pub(super) fn prepare_test_restore(&mut self, engine: &Engine<P>) {
-        let test_vm = engine
-            .ports
-            .start_test_restore(&engine.spec, &self.guest)
-            .map_err(|error| report::chain(&error));
-        self.test_restore = TestRestoreStage::Preparing {
-            test_vm,
+    pub fn prepare<P: Ports<TestRestore = T>>(engine: &Engine<P>, guest: &P::Vm) -> Self {
+        let started = engine.ports.start_test_restore(&engine.spec, guest);
+        Self::Preparing {
+            test_vm: started.map_err(|error| report::chain(&error)),
             device_state: Vec::new(),
-        };
+        }
     }
 
-    /// Starts loading. The device state is complete and consistent with RAM.
-    pub(super) fn begin_test_restore(
-        &mut self,
-        engine: &Engine<P>,
-        epoch: u64,
-    ) -> Result<(), LinkError> {
-        match std::mem::replace(&mut self.test_restore, TestRestoreStage::Absent) {
-            TestRestoreStage::Preparing {
+    /// Starts loading. The device state is complete and consistent with RAM. Returns a verdict if QEMU has not started.
+    pub fn begin(&mut self, epoch: u64) -> Result<Option<Verdict>, LinkError> {
+        match std::mem::replace(self, Self::Absent) {
+            Self::Preparing {
                 test_vm: Ok(mut test_vm),
                 device_state,
             } => {
                 test_vm.load(device_state);
-                self.test_restore = TestRestoreStage::Loading { test_vm, epoch };
-                Ok(())
+                *self = Self::Loading { test_vm, epoch };
+                Ok(None)
             }
-            TestRestoreStage::Preparing {
+            Self::Preparing {
                 test_vm: Err(why), ..
-            } => self.finish_test_restore(engine, epoch, Some(load_error(&why))),
+            } => Ok(Some((epoch, Some(load_error(&why))))),
             other => {
-                self.test_restore = other;
+                *self = other;
                 Err(LinkError::UnexpectedFrame {
                     found: FrameKind::Trial,
                     state: "no test restore has been prepared",
@@ -102,72 +96,12 @@ impl<P: Ports> Secondary<P> {
         }
     }
 
-    /// Sends the result once it is available.
-    pub(super) fn advance_test_restore(&mut self, engine: &Engine<P>) {
-        let TestRestoreStage::Loading { test_vm, epoch } = &mut self.test_restore else {
-            return;
+    /// Returns the verdict once it is available.
+    pub fn poll(&mut self) -> Option<Verdict> {
+        let Self::Loading { test_vm, epoch } = self else {
+            return None;
         };
-        let epoch = *epoch;
-        if let Some(verdict) = test_vm.verdict()
-            && let Err(error) =
-                self.finish_test_restore(engine, epoch, verdict.err().as_deref().map(load_error))
-        {
-            self.lose_link(engine, &error);
-        }
-    }
-
-    /// Rejects the initial sync for a reason unrelated to the test restore.
-    pub(super) fn reject_initial_sync(&mut self, engine: &Engine<P>, why: String) {
-        let epoch = self.replica.epoch + 1;
-        if let Err(error) = self.finish_test_restore(engine, epoch, Some(why)) {
-            self.lose_link(engine, &error);
-        }
-    }
-
-    fn finish_test_restore(
-        &mut self,
-        engine: &Engine<P>,
-        epoch: u64,
-        failure: Option<String>,
-    ) -> Result<(), LinkError> {
-        self.test_restore = TestRestoreStage::Absent;
-        let generation = self.replica.generation;
-        match &failure {
-            None => {
-                tracing::info!(generation, epoch, "{} passed", P::TestRestore::NAME);
-                self.test_restore = TestRestoreStage::Passed;
-            }
-            Some(why) => {
-                self.discard_replica();
-                engine.report_error(format!("{} cannot host a replica: {why}", engine.spec.node));
-            }
-        }
-        let refused = failure.is_some();
-        if let Some(Connection {
-            link,
-            sync_rejected,
-            ..
-        }) = &mut self.link
-        {
-            let payload =
-                (TrialResult { failure }.to_payload()).expect("the message is truncated to fit");
-            // The primary will disconnect. That error must not replace this one in the status.
-            *sync_rejected = refused;
-            link.encoder()
-                .control(ControlKind::TrialResult, generation, epoch, &payload);
-            link.flush(&[])?;
-        }
-        self.publish_status(engine);
-        Ok(())
-    }
-
-    /// Discards the replica and the result of its test restore.
-    pub(super) fn discard_replica(&mut self) {
-        self.replica.discard();
-        self.following = None;
-        self.cancel_drive_change();
-        self.replica_holder = None;
-        self.test_restore = TestRestoreStage::Absent;
+        Some((*epoch, test_vm.verdict()?.err().as_deref().map(load_error)))
     }
 }
 

@@ -2,121 +2,149 @@
 //! is always a plain checkpoint. `wire/compare.rs` shows the frames.
 
 mod driver;
-mod promotion;
 mod state;
 
 use std::os::fd::BorrowedFd;
 use std::time::Duration;
 
-pub(super) use self::state::Following;
-use super::Secondary;
-use super::connection::Connection;
+use self::state::{Following, Promotable};
+use super::checks::Refusal;
+use super::{Engine, Peer, Ports};
 use crate::checkpoint::SyncMode;
 use crate::compare::{Reason, Unmatched};
+use crate::control::ErrorCode;
+use crate::fault::{Fault, is_injected};
 use crate::link::LinkError;
-use crate::role::replica::ReplicaState;
-use crate::role::{Engine, Ports};
+use crate::role::replica::{Replica, ReplicaState};
 use crate::wire::compare::Follow;
-use crate::wire::{FrameKind, Header};
+use crate::wire::{Fingerprint, FrameKind, Header};
 
-impl<P: Ports> Secondary<P> {
-    /// Handles `Follow`. Starts a follower if there is none.
-    pub(super) fn follow(
-        &mut self,
-        engine: &Engine<P>,
+pub const FOLLOWER_LOST: &str =
+    "the follower failed after it had matched output that the replica lacks";
+
+/// The follower, if there is one.
+pub struct Comparison<P: Ports> {
+    pub following: Option<Following<P::Vm>>,
+}
+
+impl<P: Ports> Comparison<P> {
+    /// Whether clients may have seen output that only the follower's state covers.
+    pub fn is_ahead(&self) -> bool {
+        self.following.as_ref().is_some_and(Following::is_ahead)
+    }
+
+    /// Whether this node has no state that covers all released output. The next checkpoint repairs that.
+    pub fn is_lost(&self) -> bool {
+        (self.following.as_ref()).is_some_and(|it| it.is_ahead() && it.failure().is_some())
+    }
+
+    /// Checks and parses a `Follow` frame.
+    pub fn parse(
+        &self,
+        replica: &Replica,
         header: &Header,
-        request: Option<Follow>,
-    ) -> Result<(), LinkError> {
+        payload: &[u8],
+    ) -> Result<Follow, LinkError> {
         let is_in_use = |following: &Following<_>| following.is_ahead() || following.is_comparing();
-        let is_expected = self.replica.state == ReplicaState::InSync
-            && (header.generation, header.epoch) == (self.replica.generation, self.replica.epoch)
+        let is_expected = replica.state == ReplicaState::InSync
+            && (header.generation, header.epoch) == (replica.generation, replica.epoch)
             && !self.following.as_ref().is_some_and(is_in_use);
-        let request = request.filter(|_| is_expected);
-        let request = request.ok_or(LinkError::UnexpectedFrame {
+        let request = Follow::decode(payload).filter(|_| is_expected);
+        request.ok_or(LinkError::UnexpectedFrame {
             found: FrameKind::Follow,
             state: "no checkpoint precedes it, or its payload is invalid",
-        })?;
+        })
+    }
+
+    /// Begins a comparison, or returns why it cannot. Starts a follower if there is none.
+    pub fn follow(
+        &mut self,
+        engine: &Engine<P>,
+        guest: &P::Vm,
+        wanted: &Fingerprint,
+        request: &Follow,
+    ) -> Option<Unmatched> {
         if let Some(refusal) = refusal(engine) {
-            return self.send_unmatched(refusal);
+            return Some(refusal);
         }
-        let following = self.following.get_or_insert_with(|| {
-            let (spec, wanted) = (&engine.spec, &self.fingerprint);
-            Following::new(engine.ports.start_follower(spec, &self.guest, wanted))
-        });
-        let Err(unmatched) = following.begin(&request) else {
-            return Ok(());
-        };
+        let start = || Following::new(engine.ports.start_follower(&engine.spec, guest, wanted));
+        let following = self.following.get_or_insert_with(start);
+        let unmatched = following.begin(request).err()?;
         // The primary's next attempt starts another follower.
         (self.following).take_if(|following| following.failure().is_some());
-        self.send_unmatched(unmatched)
+        Some(unmatched)
     }
 
     /// Runs the follower for one step, and reports matches to the primary.
-    pub(super) fn advance_follower(&mut self, engine: &Engine<P>) {
-        if self.following.is_none() {
-            return;
-        }
-        if let Err(error) = self.compare(engine) {
-            self.lose_link(engine, &error);
-        }
-        if self.is_follower_lost() && self.link.is_none() {
-            engine.report_error(format!("{}; discarding the replica", Self::FOLLOWER_LOST));
-            self.discard_replica();
-            self.publish_status(engine);
-        }
-        if refusal(engine).is_some() {
-            (self.following).take_if(|following| !following.is_ahead());
-        }
-        self.publish_follower(engine);
-    }
-
-    fn compare(&mut self, engine: &Engine<P>) -> Result<(), LinkError> {
+    pub fn advance(
+        &mut self,
+        engine: &Engine<P>,
+        guest: &P::Vm,
+        replica: &Replica,
+        are_disks_stored: bool,
+        peer: &mut Peer<P>,
+    ) -> Result<(), LinkError> {
         let Some(following) = &mut self.following else {
             return Ok(());
         };
-        let are_disks_stored = self.stored_epoch >= self.queued_epoch;
-        let (matched, unmatched) = following.advance(&self.guest, &self.replica, are_disks_stored);
+        let (matched, unmatched) = following.advance(guest, replica, are_disks_stored);
         // A primary that has ended the comparison is already taking a checkpoint.
         let unmatched =
             (unmatched.or_else(|| refusal(engine))).filter(|_| following.is_comparing());
-        if matched > 0
-            && let Some(Connection { link, .. }) = &mut self.link
-        {
-            let (generation, epoch) = (self.replica.generation, self.replica.epoch);
-            (link.encoder()).matched(generation, epoch, matched);
-            link.flush(&[])?;
+        if matched > 0 {
+            peer.send(|encoder| encoder.matched(replica.generation, replica.epoch, matched))?;
         }
-        unmatched.map_or(Ok(()), |unmatched| self.send_unmatched(unmatched))
+        unmatched.map_or(Ok(()), |unmatched| self.end(replica, peer, unmatched))
     }
 
     /// Ends the comparison, and tells the primary to take a checkpoint.
-    pub(super) fn send_unmatched(&mut self, unmatched: Unmatched) -> Result<(), LinkError> {
-        self.interrupt_follower();
-        if let Some(Connection { link, .. }) = &mut self.link {
-            (link.encoder()).unmatched(self.replica.generation, self.replica.epoch, unmatched);
-            link.flush(&[])?;
-        }
-        Ok(())
+    pub fn end(
+        &mut self,
+        replica: &Replica,
+        peer: &mut Peer<P>,
+        unmatched: Unmatched,
+    ) -> Result<(), LinkError> {
+        self.interrupt();
+        peer.send(|encoder| encoder.unmatched(replica.generation, replica.epoch, unmatched))
     }
 
-    pub(super) fn interrupt_follower(&mut self) {
+    pub fn interrupt(&mut self) {
         if let Some(following) = &mut self.following {
             following.interrupt();
         }
     }
 
-    pub(super) fn publish_follower(&self, engine: &Engine<P>) {
+    /// Drops a follower that the settings no longer allow, unless it is ahead.
+    pub fn apply_settings(&mut self, engine: &Engine<P>) {
+        (self.following).take_if(|following| refusal(engine).is_some() && !following.is_ahead());
+    }
+
+    /// Stops a follower that is to be promoted, because the takeover reopens its disks. Drops any other follower.
+    pub fn prepare_promotion(&mut self) -> Refusal {
+        (self.following).take_if(|following| !following.is_ahead());
+        self.following.as_mut()?.stop();
+        if is_injected(Fault::PromoteWithoutFollower) {
+            (self.following).take_if(|following| following.failure().is_some());
+        }
+        (self.is_lost()).then(|| (ErrorCode::ReplicaIncomplete, FOLLOWER_LOST.to_owned()))
+    }
+
+    pub fn take_promotable(&mut self) -> Option<Promotable<P::Vm>> {
+        self.following.take()?.into_promotable()
+    }
+
+    pub fn publish(&self, engine: &Engine<P>) {
         let shown = self.following.as_ref().map(Following::shown);
         (engine.shared_status).update(|status| status.follower = shown);
     }
 
     /// The number of packets that the present follower has matched.
-    pub(super) fn matched_packets(&self) -> u64 {
+    pub fn matched_packets(&self) -> u64 {
         (self.following.as_ref()).map_or(0, Following::matched_packets)
     }
 
     /// See [`Following::interest`].
-    pub(super) fn follower_interest(&self) -> (Option<BorrowedFd<'_>>, Option<Duration>) {
+    pub fn interest(&self) -> (Option<BorrowedFd<'_>>, Option<Duration>) {
         (self.following.as_ref()).map_or((None, None), Following::interest)
     }
 }

@@ -25,7 +25,7 @@ enum Process<V> {
 }
 
 /// Exists from the primary's first `Follow` until compare mode ends.
-pub(in crate::role::secondary) struct Following<V> {
+pub struct Following<V> {
     process: Process<V>,
     /// Present while the primary waits for matches.
     comparator: Option<Comparator>,
@@ -39,10 +39,10 @@ pub(in crate::role::secondary) struct Following<V> {
 }
 
 /// What a promotion takes over.
-pub(super) struct Promotable<V> {
-    pub(super) vm: Box<dyn Follower<V>>,
-    pub(super) inputs: InputQueue,
-    pub(super) unsent: PacketLog,
+pub struct Promotable<V> {
+    pub vm: Box<dyn Follower<V>>,
+    pub inputs: InputQueue,
+    pub unsent: PacketLog,
 }
 
 impl<V: Vm> Following<V> {
@@ -110,7 +110,7 @@ impl<V: Vm> Following<V> {
     }
 
     /// Handles a transaction that is about to be applied. It covers all output that has matched.
-    pub(in crate::role::secondary) fn supersede(&mut self, transaction: CompleteTransaction<'_>) {
+    pub fn supersede(&mut self, transaction: CompleteTransaction<'_>) {
         self.interrupt();
         self.is_ahead &= is_injected(Fault::StayAhead);
         if let Process::Started(driver) = &mut self.process {
@@ -119,7 +119,7 @@ impl<V: Vm> Following<V> {
     }
 
     /// Queues an inbound packet. Returns false if the comparison cannot continue.
-    pub(in crate::role::secondary) fn push_input(&mut self, packet: &[u8]) -> bool {
+    pub fn push_input(&mut self, packet: &[u8]) -> bool {
         let is_queued = self.inputs.push(packet);
         if !self.is_comparing() && !self.is_ahead {
             self.inputs.mark_delivered();
@@ -127,7 +127,7 @@ impl<V: Vm> Following<V> {
         is_queued || !self.is_comparing()
     }
 
-    pub(in crate::role::secondary) fn offer(&mut self, candidate: &[u8]) {
+    pub fn offer(&mut self, candidate: &[u8]) {
         if let Some(comparator) = &mut self.comparator {
             comparator.offer(candidate);
         }
