@@ -1,6 +1,7 @@
 //! Enforces the engine's layers. See docs/architecture.md.
 
 mod imports;
+mod roles;
 
 use std::collections::BTreeSet;
 use std::fs;
