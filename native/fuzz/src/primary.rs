@@ -19,7 +19,7 @@ use std::rc::Rc;
 use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
-use kemari_engine::control::{EngineCommand, PendingCommand, ReplyHandle};
+use kemari_engine::control::{Command, PendingCommand, ReplyHandle};
 use kemari_engine::guest::{GuestEvent, Ram};
 use kemari_engine::release::Solo;
 use kemari_engine::role::{Engine, Fatal, Primary, PrimaryBuffers, PrimaryInit, Ready};
@@ -282,7 +282,7 @@ impl Host {
         self.settle((flags >> 4 & 1 == 0).then_some((kind, at)));
     }
 
-    fn order(&self, command: EngineCommand) {
+    fn order(&self, command: Command) {
         let reply = ReplyHandle::discarding();
         self.commands
             .send(PendingCommand { command, reply })
@@ -292,11 +292,11 @@ impl Host {
     fn local_event(&mut self, kind: u8, flags: u8) {
         match kind {
             PASS => self.clock.pass(Duration::from_millis(4) * flags.into()),
-            DEMOTE => self.order(EngineCommand::Demote {
+            DEMOTE => self.order(Command::Demote {
                 timeout_ms: 500,
                 swap_generation: Some(9),
             }),
-            ENTER_SOLO => self.order(EngineCommand::EnterSolo {
+            ENTER_SOLO => self.order(Command::EnterSolo {
                 generation: self.generation + u64::from(flags),
                 connections: None,
             }),

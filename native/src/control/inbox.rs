@@ -7,115 +7,17 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 
 use rustix::event::{EventfdFlags, eventfd};
 
-use crate::checkpoint::{Tuning, TuningChange, TuningError};
-use crate::spec::{DriveAction, LinkSettings, UserLimits};
+use crate::checkpoint::{Tuning, TuningError};
 
 use super::messages::{
-    DemoteOutcome, ErrorBody, ErrorCode, Event, OkBody, Outcome, PromoteMode, Reply,
+    Command, DemoteOutcome, ErrorBody, ErrorCode, Event, OkBody, Outcome, PromoteMode, Reply,
 };
-
-/// A command for the data thread.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum EngineCommand {
-    /// Durably store the guest's last disk writes.
-    TakeOverDisks {
-        /// The new generation.
-        generation: u64,
-        /// The peer connection count that the supervisor last saw.
-        connections: Option<u64>,
-    },
-    /// Run the guest.
-    Promote {
-        /// Cold start or resume from the replica.
-        mode: PromoteMode,
-        /// The new generation.
-        generation: u64,
-        /// The peer connection count that the supervisor last saw.
-        connections: Option<u64>,
-    },
-    /// Stop running the guest and preserve its state.
-    Demote {
-        /// How long to wait for a replica to be complete, milliseconds.
-        timeout_ms: u64,
-        /// The peer's new generation after a role reversal. `None` disables role reversal.
-        swap_generation: Option<u64>,
-    },
-    /// Run without a replica.
-    EnterSolo {
-        /// The new generation.
-        generation: u64,
-        /// The supervisor's fencing confirmation covers replicas built up to this connection count.
-        connections: Option<u64>,
-    },
-    /// Allow an initial sync of this generation.
-    AdmitReplica {
-        /// The generation, whose persistent state no longer permits an independent cold start.
-        generation: u64,
-    },
-    /// Drop the replica of an old generation.
-    Outdate {
-        /// The highest outdated generation.
-        through: u64,
-    },
-    /// Accept only a primary whose generation is in this range.
-    AcceptGenerations {
-        /// The lowest accepted generation.
-        first: u64,
-        /// The highest accepted generation.
-        last: u64,
-    },
-    /// Reset the quantiles.
-    RestartStatistics,
-    /// Change the replication settings.
-    Configure {
-        /// The settings to change.
-        tuning: TuningChange,
-    },
-    /// Replace the limits.
-    SetLimits {
-        /// The new limits.
-        limits: UserLimits,
-    },
-    /// Replace the addresses and the transport of the sync link.
-    SetLink {
-        /// The new settings.
-        link: LinkSettings,
-    },
-    /// Ask the guest to power itself off.
-    PressPowerButton,
-    /// Shut the guest down through its agent.
-    AgentShutdown,
-    /// Shut the guest down, then reset it.
-    RebootGuest {
-        /// Use the guest agent.
-        agent: bool,
-    },
-    /// Reset the guest at once.
-    ResetGuest,
-    /// Announce the guest on its networks.
-    Announce,
-    /// Grow a disk or change a medium.
-    ChangeDrive {
-        /// The target name of the drive.
-        name: String,
-        /// What happens to the drive.
-        action: DriveAction,
-        /// Open a tray that the guest has locked.
-        force: bool,
-    },
-    /// Terminate the guest as if it had powered off.
-    EndGuest,
-    /// Query the guest's run state.
-    CheckGuest,
-    /// Stop QEMU and the engine.
-    Stop,
-}
 
 /// A command and its reply handle.
 #[derive(Debug)]
 pub struct PendingCommand {
-    /// The command to execute.
-    pub command: EngineCommand,
+    /// The command to execute. The control thread answers `status`, `subscribe` and `log-level` itself.
+    pub command: Command,
     /// Sends the reply, immediately or later.
     pub reply: ReplyHandle,
 }
@@ -323,7 +225,7 @@ impl MockControl {
         EventSender::new(self.inbox_sender.clone())
     }
 
-    pub(crate) fn order(&self, number: u64, command: EngineCommand) -> PendingCommand {
+    pub(crate) fn order(&self, number: u64, command: Command) -> PendingCommand {
         let reply = ReplyHandle::new(0, number, self.inbox_sender.clone());
         PendingCommand { command, reply }
     }

@@ -20,9 +20,9 @@ mod tests;
 
 #[cfg(test)]
 pub(crate) use inbox::{ControlOutput, MockControl};
-pub use inbox::{EngineCommand, EventSender, PendingCommand, ReplyHandle};
+pub use inbox::{EventSender, PendingCommand, ReplyHandle};
 pub use messages::{
-    DemoteOutcome, ErrorBody, ErrorCode, Event, OkBody, PromoteMode, Role, State, Status,
+    Command, DemoteOutcome, ErrorBody, ErrorCode, Event, OkBody, PromoteMode, Role, State, Status,
 };
 pub use server::Server;
 pub use shared_status::SharedStatus;

@@ -11,15 +11,12 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tracing::level_filters::LevelFilter;
 
 use super::client::{Client, Line};
-use super::inbox::{
-    EngineCommand, EventSender, Inbox, InboxSender, Message, PendingCommand, ReplyHandle, notify,
-};
+use super::inbox::{EventSender, Inbox, InboxSender, Message, PendingCommand, ReplyHandle, notify};
 use super::limits::{
     CONTROL_VERSION, MAX_CLIENTS, MAX_LINE, MAX_PENDING_COMMANDS, SHUTDOWN_FLUSH_TIMEOUT,
 };
 use super::messages::{Command, ErrorBody, ErrorCode, EventLine, OkBody, Outcome, Reply, Request};
 use super::shared_status::SharedStatus;
-use crate::spec::DriveAction;
 use crate::unix_listener::Listener;
 
 /// The running server. Dropping it flushes queued output for up to half a second, stops the thread and removes the socket.
@@ -221,7 +218,7 @@ impl<W: AsFd> EventLoop<W> {
                 return client.send(&error_reply(bad.id, ErrorCode::BadRequest, bad.message));
             }
         };
-        let command = match command {
+        match command {
             Command::Status {} => {
                 let status = Box::new(self.shared_status.snapshot());
                 return client.send(&Reply::new(id, Outcome::Ok(OkBody::Status(status))));
@@ -234,64 +231,8 @@ impl<W: AsFd> EventLoop<W> {
                 (self.callbacks.set_log_level)(level.into());
                 return client.send(&Reply::new(id, Outcome::Ok(OkBody::Empty)));
             }
-            Command::TakeOverDisks {
-                generation,
-                connections,
-            } => EngineCommand::TakeOverDisks {
-                generation,
-                connections,
-            },
-            Command::Promote {
-                mode,
-                generation,
-                connections,
-            } => EngineCommand::Promote {
-                mode,
-                generation,
-                connections,
-            },
-            Command::Demote {
-                timeout_ms,
-                swap_generation,
-            } => EngineCommand::Demote {
-                timeout_ms,
-                swap_generation,
-            },
-            Command::EnterSolo {
-                generation,
-                connections,
-            } => EngineCommand::EnterSolo {
-                generation,
-                connections,
-            },
-            Command::AdmitReplica { generation } => EngineCommand::AdmitReplica { generation },
-            Command::Outdate { through } => EngineCommand::Outdate { through },
-            Command::AcceptGenerations { first, last } => {
-                EngineCommand::AcceptGenerations { first, last }
-            }
-            Command::RestartStatistics {} => EngineCommand::RestartStatistics,
-            Command::Configure { tuning } => EngineCommand::Configure { tuning },
-            Command::SetLimits { limits } => EngineCommand::SetLimits { limits },
-            Command::SetLink { link } => EngineCommand::SetLink { link },
-            Command::PressPowerButton {} => EngineCommand::PressPowerButton,
-            Command::AgentShutdown {} => EngineCommand::AgentShutdown,
-            Command::RebootGuest { agent } => EngineCommand::RebootGuest { agent },
-            Command::ResetGuest {} => EngineCommand::ResetGuest,
-            Command::Announce {} => EngineCommand::Announce,
-            Command::ResizeDisk { name, bytes } => EngineCommand::ChangeDrive {
-                name,
-                action: DriveAction::Resize { bytes },
-                force: false,
-            },
-            Command::ChangeMedium { name, path, force } => EngineCommand::ChangeDrive {
-                name,
-                action: DriveAction::for_medium(path),
-                force,
-            },
-            Command::EndGuest {} => EngineCommand::EndGuest,
-            Command::CheckGuest {} => EngineCommand::CheckGuest,
-            Command::Stop {} => EngineCommand::Stop,
-        };
+            _ => {}
+        }
         if client.pending_commands == MAX_PENDING_COMMANDS {
             let message = format!(
                 "this client already has {MAX_PENDING_COMMANDS} pending commands; wait for a reply"

@@ -10,9 +10,7 @@ use super::invariant::Invariant;
 use super::node::Node;
 use super::world::{NODES, World};
 use crate::control::messages::Outcome;
-use crate::control::{
-    ControlOutput, DemoteOutcome, EngineCommand, Event, OkBody, PromoteMode, State,
-};
+use crate::control::{Command, ControlOutput, DemoteOutcome, Event, OkBody, PromoteMode, State};
 use crate::fault::{Fault, rarely};
 
 /// A command that awaits its reply.
@@ -20,7 +18,7 @@ use crate::fault::{Fault, rarely};
 struct Pending {
     number: u64,
     node: usize,
-    command: EngineCommand,
+    command: Command,
     since: Duration,
 }
 
@@ -35,8 +33,8 @@ struct Proof {
 }
 
 /// Builds the command that resumes the guest from the local copy.
-fn hot_promote(generation: u64, connections: Option<u64>) -> EngineCommand {
-    EngineCommand::Promote {
+fn hot_promote(generation: u64, connections: Option<u64>) -> Command {
+    Command::Promote {
         mode: PromoteMode::Hot,
         generation,
         connections,
@@ -104,7 +102,7 @@ impl Cluster {
 
     fn forget(&mut self, node: usize) {
         let is_asked = |pending: &&Pending| {
-            pending.node == node && matches!(pending.command, EngineCommand::Outdate { .. })
+            pending.node == node && matches!(pending.command, Command::Outdate { .. })
         };
         let asked = self.pending.iter().filter(is_asked).count();
         self.pending.retain(|pending| pending.node != node);
@@ -173,12 +171,12 @@ impl Cluster {
         self.world
             .trace(|| format!("n{node}: {command:?} → {outcome:?}"));
         match (command, outcome) {
-            (EngineCommand::Promote { generation, .. }, Outcome::Ok(_)) => {
+            (Command::Promote { generation, .. }, Outcome::Ok(_)) => {
                 self.begun = generation;
                 (self.parked, self.ended) = (None, None);
             }
             (
-                EngineCommand::EnterSolo {
+                Command::EnterSolo {
                     generation,
                     connections,
                 },
@@ -189,24 +187,23 @@ impl Cluster {
                 }
                 self.begun = generation;
             }
-            (EngineCommand::Outdate { .. }, Outcome::Ok(_)) => {
+            (Command::Outdate { .. }, Outcome::Ok(_)) => {
                 if let Some(proof) = &mut self.proof {
                     proof.left -= 1;
                 }
             }
-            (EngineCommand::Outdate { .. }, Outcome::Error(_)) => self.proof = None,
+            (Command::Outdate { .. }, Outcome::Error(_)) => self.proof = None,
             (
-                EngineCommand::TakeOverDisks {
+                Command::TakeOverDisks {
                     generation,
                     connections,
                 },
                 Outcome::Ok(_),
             ) => self.order(node, hot_promote(generation, connections)),
-            (
-                EngineCommand::TakeOverDisks { .. } | EngineCommand::Promote { .. },
-                Outcome::Error(_),
-            ) => self.owner = None,
-            (EngineCommand::Demote { timeout_ms, .. }, Outcome::Ok(OkBody::Demoted(outcome))) => {
+            (Command::TakeOverDisks { .. } | Command::Promote { .. }, Outcome::Error(_)) => {
+                self.owner = None;
+            }
+            (Command::Demote { timeout_ms, .. }, Outcome::Ok(OkBody::Demoted(outcome))) => {
                 let is_late = self.world.elapsed() >= since + Duration::from_millis(timeout_ms);
                 let is_only_copy = self.outdated == Some(node) && self.ended != Some(node);
                 if *outcome == DemoteOutcome::Discarded && is_only_copy && !is_late {
@@ -220,7 +217,7 @@ impl Cluster {
                 }
                 self.parked = (*outcome == DemoteOutcome::Parked).then_some(node);
             }
-            (EngineCommand::EnterSolo { .. }, Outcome::Error(_)) => {
+            (Command::EnterSolo { .. }, Outcome::Error(_)) => {
                 if let Some(timeline) = self.timeline(node) {
                     self.world.oracle.borrow_mut().refused_solo(timeline);
                 }
@@ -229,7 +226,7 @@ impl Cluster {
         }
     }
 
-    fn order(&mut self, node: usize, command: EngineCommand) {
+    fn order(&mut self, node: usize, command: Command) {
         if let Some(engine) = &self.nodes[node] {
             self.commands += 1;
             self.world.trace(|| format!("n{node} ← {command:?}"));
@@ -251,12 +248,12 @@ impl Cluster {
         let generation = given.unwrap_or(self.generation + 1);
         self.generation = self.generation.max(generation);
         self.owner = Some(node);
-        let command = EngineCommand::Promote {
+        let command = Command::Promote {
             mode,
             generation,
             connections: None,
         };
-        let disks_first = EngineCommand::TakeOverDisks {
+        let disks_first = Command::TakeOverDisks {
             generation,
             connections: None,
         };
@@ -278,7 +275,7 @@ impl Cluster {
                 pending.node == *node
                     && matches!(
                         pending.command,
-                        EngineCommand::TakeOverDisks { .. } | EngineCommand::Promote { .. }
+                        Command::TakeOverDisks { .. } | Command::Promote { .. }
                     )
             };
             self.state(*node) == Some(State::HandedOver) && !self.pending.iter().any(is_promoted)
@@ -306,7 +303,7 @@ impl Cluster {
     pub(super) fn hand_over(&mut self, node: usize, timeout_ms: u64, reverses_roles: bool) {
         let swap_generation = reverses_roles.then_some(self.generation + 1);
         self.generation = self.generation.max(swap_generation.unwrap_or(0));
-        let command = EngineCommand::Demote {
+        let command = Command::Demote {
             timeout_ms,
             swap_generation,
         };
@@ -330,7 +327,7 @@ impl Cluster {
     }
 
     fn is_demoting(&self) -> bool {
-        let is_demote = |pending: &Pending| matches!(pending.command, EngineCommand::Demote { .. });
+        let is_demote = |pending: &Pending| matches!(pending.command, Command::Demote { .. });
         self.pending.len() == 1 && self.pending.iter().all(is_demote)
     }
 
@@ -350,7 +347,7 @@ impl Cluster {
         }
         match self.owner {
             Some(owner) if self.state(owner) == Some(State::Ended) => {
-                self.order(owner, EngineCommand::Stop);
+                self.order(owner, Command::Stop {});
             }
             Some(owner) if self.state(owner) == Some(State::Frozen) && self.world.one_in(3) => {
                 self.run_unprotected(owner);
@@ -407,7 +404,7 @@ impl Cluster {
         });
         let through = self.begun;
         for node in others {
-            self.order(node, EngineCommand::Outdate { through });
+            self.order(node, Command::Outdate { through });
         }
     }
 
@@ -463,7 +460,7 @@ impl Cluster {
         if let Some(timeline) = self.timeline(node) {
             self.world.oracle.borrow_mut().offer_solo(timeline);
         }
-        let command = EngineCommand::EnterSolo {
+        let command = Command::EnterSolo {
             generation,
             connections,
         };

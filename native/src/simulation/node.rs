@@ -21,8 +21,7 @@ use crate::alive::Alive;
 use crate::checkpoint::{Statistics, SyncMode};
 use crate::compare::Unmatched;
 use crate::control::{
-    ControlOutput, EngineCommand, MockControl, PendingCommand, Role as ShownRole, SharedStatus,
-    State,
+    Command, ControlOutput, MockControl, PendingCommand, Role as ShownRole, SharedStatus, State,
 };
 use crate::fault::{Fault, rarely};
 use crate::guest::accel::Accel;
@@ -457,7 +456,7 @@ impl Node {
         oracle.check_promotable(self.number, promotable);
     }
 
-    pub(super) fn order(&self, number: u64, command: EngineCommand) {
+    pub(super) fn order(&self, number: u64, command: Command) {
         let order = self.mock_control.order(number, command);
         self.pending_commands.set(self.pending_commands.get() + 1);
         // The engine's end of the channel lives as long as the node.

@@ -9,7 +9,6 @@ use tracing::level_filters::LevelFilter;
 
 use super::fixture::{Fixture, error_of};
 use crate::checkpoint::{SyncMode, TuningChange};
-use crate::control::inbox::EngineCommand;
 use crate::control::limits::MAX_PENDING_COMMANDS;
 use crate::control::messages::*;
 
@@ -63,7 +62,7 @@ fn command_wakes_the_data_thread_and_any_thread_can_reply() {
     let order = fixture.order();
     assert_eq!(
         order.command,
-        EngineCommand::Promote {
+        Command::Promote {
             mode: PromoteMode::Hot,
             generation: 2,
             connections: None,
@@ -105,40 +104,40 @@ fn commands_reach_the_data_thread_and_errors_reach_the_client() {
     for (request, expected) in [
         (
             json!({"v":1,"id":5,"command":"demote","timeout_ms":60}),
-            EngineCommand::Demote {
+            Command::Demote {
                 timeout_ms: 60,
                 swap_generation: None,
             },
         ),
         (
             json!({"v":1,"id":6,"command":"enter-solo","generation":3}),
-            EngineCommand::EnterSolo {
+            Command::EnterSolo {
                 generation: 3,
                 connections: None,
             },
         ),
         (
             json!({"v":1,"id":6,"command":"enter-solo","generation":3,"connections":5}),
-            EngineCommand::EnterSolo {
+            Command::EnterSolo {
                 generation: 3,
                 connections: Some(5),
             },
         ),
         (
             json!({"v":1,"id":6,"command":"admit-replica","generation":3}),
-            EngineCommand::AdmitReplica { generation: 3 },
+            Command::AdmitReplica { generation: 3 },
         ),
         (
             json!({"v":1,"id":6,"command":"outdate","through":2}),
-            EngineCommand::Outdate { through: 2 },
+            Command::Outdate { through: 2 },
         ),
         (
             json!({"v":1,"id":8,"command":"restart-statistics"}),
-            EngineCommand::RestartStatistics,
+            Command::RestartStatistics {},
         ),
         (
             json!({"v":1,"id":8,"command":"configure","tuning":{"sync_mode":"event"}}),
-            EngineCommand::Configure {
+            Command::Configure {
                 tuning: TuningChange {
                     sync_mode: Some(SyncMode::Event),
                     ..TuningChange::default()
@@ -147,17 +146,17 @@ fn commands_reach_the_data_thread_and_errors_reach_the_client() {
         ),
         (
             json!({"v":1,"id":9,"command":"press-power-button"}),
-            EngineCommand::PressPowerButton,
+            Command::PressPowerButton {},
         ),
         (
             json!({"v":1,"id":10,"command":"end-guest"}),
-            EngineCommand::EndGuest,
+            Command::EndGuest {},
         ),
         (
             json!({"v":1,"id":11,"command":"check-guest"}),
-            EngineCommand::CheckGuest,
+            Command::CheckGuest {},
         ),
-        (json!({"v":1,"id":7,"command":"stop"}), EngineCommand::Stop),
+        (json!({"v":1,"id":7,"command":"stop"}), Command::Stop {}),
     ] {
         client.send(&request.to_string());
         let order = fixture.order();

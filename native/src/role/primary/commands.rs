@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::drive_change::Session;
 use super::execution::{Refusal, ShutdownMode};
 use super::{Demotion, Engine, Fatal, IdleDetector, Mode, Next, Ports, Primary};
-use crate::control::{EngineCommand, ErrorCode, OkBody, PendingCommand, PromoteMode, ReplyHandle};
+use crate::control::{Command, ErrorCode, OkBody, PendingCommand, PromoteMode, ReplyHandle};
 use crate::disk::{OtherHolders, Storage, Writes};
 use crate::guest::{Network, RunControl, Vm};
 use crate::link::Accept;
@@ -41,15 +41,15 @@ impl<P: Ports> Primary<P> {
         PendingCommand { command, reply }: PendingCommand,
     ) -> Result<Option<Next<P>>, Fatal> {
         match command {
-            EngineCommand::Demote {
+            Command::Demote {
                 timeout_ms,
                 swap_generation,
             } => self.demote(engine, timeout_ms, swap_generation, reply),
-            EngineCommand::EnterSolo {
+            Command::EnterSolo {
                 generation,
                 connections,
             } => self.enter_solo(engine, generation, connections, reply),
-            EngineCommand::AdmitReplica { generation } => {
+            Command::AdmitReplica { generation } => {
                 if generation == self.guest.generation()
                     && let Some(initial_sync) = &mut self.initial_sync
                 {
@@ -57,33 +57,33 @@ impl<P: Ports> Primary<P> {
                 }
                 reply.ok(OkBody::Empty);
             }
-            EngineCommand::AcceptGenerations { first, last } => {
+            Command::AcceptGenerations { first, last } => {
                 engine.accepted_generations = first..=last;
                 reply.ok(OkBody::Empty);
             }
-            EngineCommand::Outdate { .. } => reply.error(
+            Command::Outdate { .. } => reply.error(
                 ErrorCode::WrongRole,
                 "cannot outdate: this engine has the guest, not a replica",
             ),
-            EngineCommand::TakeOverDisks { .. } if matches!(self.output.mode(), Mode::Parked) => {
+            Command::TakeOverDisks { .. } if matches!(self.output.mode(), Mode::Parked) => {
                 self.check_disks(reply);
             }
-            EngineCommand::TakeOverDisks { .. } => {
+            Command::TakeOverDisks { .. } => {
                 reply.error(ErrorCode::WrongRole, ALREADY_HAS_GUEST);
             }
-            EngineCommand::Promote {
+            Command::Promote {
                 mode, generation, ..
             } => {
                 self.unpark(engine, mode, generation, reply)?;
             }
-            EngineCommand::RestartStatistics => {
+            Command::RestartStatistics {} => {
                 // Also refresh the published counters.
                 engine.statistics.restart();
                 engine.publish_statistics();
                 self.publish_status(engine);
                 reply.ok(OkBody::Empty);
             }
-            EngineCommand::Configure { tuning } => {
+            Command::Configure { tuning } => {
                 let configured = engine.configure(&tuning);
                 self.guest.policy.retune(engine.tuning);
                 self.capture.set_compression(engine.tuning.compression);
@@ -93,17 +93,17 @@ impl<P: Ports> Primary<P> {
                 self.publish_status(engine);
                 reply.configured(configured);
             }
-            EngineCommand::SetLimits { limits } => self.set_limits(engine, limits, reply),
-            EngineCommand::SetLink { link } => engine.set_link(link, reply),
-            EngineCommand::PressPowerButton => {
+            Command::SetLimits { limits } => self.set_limits(engine, limits, reply),
+            Command::SetLink { link } => engine.set_link(link, reply),
+            Command::PressPowerButton {} => {
                 let refusal = self.guest.shut_down(engine, ShutdownMode::Acpi)?;
                 self.answer(engine, refusal, reply);
             }
-            EngineCommand::AgentShutdown => {
+            Command::AgentShutdown {} => {
                 let refusal = self.guest.shut_down(engine, ShutdownMode::Agent)?;
                 self.answer(engine, refusal, reply);
             }
-            EngineCommand::RebootGuest { agent } => {
+            Command::RebootGuest { agent } => {
                 let mode = if agent {
                     ShutdownMode::Agent
                 } else {
@@ -112,25 +112,29 @@ impl<P: Ports> Primary<P> {
                 let refusal = self.guest.reboot(engine, mode)?;
                 self.answer(engine, refusal, reply);
             }
-            EngineCommand::ResetGuest => {
+            Command::ResetGuest {} => {
                 let refusal = self.guest.request_reset();
                 if refusal.is_none() {
                     self.reset_if_due(engine)?;
                 }
                 self.answer(engine, refusal, reply);
             }
-            EngineCommand::EndGuest => {
+            Command::EndGuest {} => {
                 let refusal = self.guest.force_off(engine)?;
                 self.answer(engine, refusal, reply);
             }
-            EngineCommand::Announce => self.announce(reply),
-            EngineCommand::ChangeDrive {
-                name,
-                action,
-                force,
-            } => self.change_drive(engine, (&name, action, force), reply),
-            EngineCommand::CheckGuest => self.guest.check(reply)?,
-            EngineCommand::Stop => {
+            Command::Announce {} => self.announce(reply),
+            Command::ResizeDisk { name, bytes } => {
+                self.change_drive(engine, (&name, DriveAction::Resize { bytes }, false), reply);
+            }
+            Command::ChangeMedium { name, path, force } => {
+                self.change_drive(engine, (&name, DriveAction::for_medium(path), force), reply);
+            }
+            Command::Status {} | Command::Subscribe {} | Command::LogLevel { .. } => {
+                unreachable!("the control thread answers it");
+            }
+            Command::CheckGuest {} => self.guest.check(reply)?,
+            Command::Stop {} => {
                 reply.ok(OkBody::Empty);
                 engine.ports.prepare_exit();
                 return Ok(Some(Next::Stopped));

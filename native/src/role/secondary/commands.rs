@@ -3,7 +3,7 @@
 use super::checks::{refuse_cold, refuse_outdate};
 use super::disks::refuse_disks;
 use super::{Engine, Fatal, Next, Ports, Secondary, StepOutcome};
-use crate::control::{EngineCommand, ErrorCode, OkBody, PendingCommand, PromoteMode, ReplyHandle};
+use crate::control::{Command, ErrorCode, OkBody, PendingCommand, PromoteMode, ReplyHandle};
 use crate::guest::{Devices, RunControl};
 use crate::link::LinkError;
 use crate::role::replica::ReplicaState;
@@ -15,14 +15,14 @@ impl<P: Ports> Secondary<P> {
         order: PendingCommand,
     ) -> Result<StepOutcome<P>, Fatal> {
         match order.command {
-            EngineCommand::TakeOverDisks {
+            Command::TakeOverDisks {
                 generation,
                 connections,
             } => match self.prepare_hot(engine, generation, connections) {
                 Some((code, message)) => order.reply.error(code, message),
                 None => order.reply.ok(OkBody::Empty),
             },
-            EngineCommand::Promote {
+            Command::Promote {
                 mode: PromoteMode::Hot,
                 generation,
                 connections,
@@ -34,7 +34,7 @@ impl<P: Ports> Secondary<P> {
                         .map(StepOutcome::Leave);
                 }
             },
-            EngineCommand::Promote {
+            Command::Promote {
                 mode: PromoteMode::Cold,
                 generation,
                 ..
@@ -48,24 +48,25 @@ impl<P: Ports> Secondary<P> {
                         .map(StepOutcome::Leave);
                 }
             },
-            EngineCommand::Demote { .. }
-            | EngineCommand::EnterSolo { .. }
-            | EngineCommand::AdmitReplica { .. }
-            | EngineCommand::PressPowerButton
-            | EngineCommand::AgentShutdown
-            | EngineCommand::RebootGuest { .. }
-            | EngineCommand::ResetGuest
-            | EngineCommand::Announce
-            | EngineCommand::ChangeDrive { .. }
-            | EngineCommand::EndGuest
-            | EngineCommand::RestartStatistics => order.reply.error(
+            Command::Demote { .. }
+            | Command::EnterSolo { .. }
+            | Command::AdmitReplica { .. }
+            | Command::PressPowerButton {}
+            | Command::AgentShutdown {}
+            | Command::RebootGuest { .. }
+            | Command::ResetGuest {}
+            | Command::Announce {}
+            | Command::ResizeDisk { .. }
+            | Command::ChangeMedium { .. }
+            | Command::EndGuest {}
+            | Command::RestartStatistics {} => order.reply.error(
                 ErrorCode::WrongRole,
                 format!(
                     "this command needs a primary; this engine is secondary ({:?})",
                     self.replica.state
                 ),
             ),
-            EngineCommand::Outdate { through } => {
+            Command::Outdate { through } => {
                 if let Some((code, message)) = refuse_outdate(&self.replica, &self.peer, through) {
                     order.reply.error(code, message);
                 } else {
@@ -73,20 +74,23 @@ impl<P: Ports> Secondary<P> {
                     order.reply.ok(OkBody::Empty);
                 }
             }
-            EngineCommand::AcceptGenerations { first, last } => {
+            Command::AcceptGenerations { first, last } => {
                 engine.accepted_generations = first..=last;
                 order.reply.ok(OkBody::Empty);
             }
-            EngineCommand::CheckGuest => self.ping_qemu(order.reply)?,
-            EngineCommand::Configure { tuning } => {
+            Command::CheckGuest {} => self.ping_qemu(order.reply)?,
+            Command::Configure { tuning } => {
                 order.reply.configured(engine.configure(&tuning));
             }
-            EngineCommand::SetLimits { limits } => {
+            Command::SetLimits { limits } => {
                 engine.set_limits(&self.guest, limits, order.reply);
                 self.ingress_buffer.set_silence(engine.spec.silence());
             }
-            EngineCommand::SetLink { link } => engine.set_link(link, order.reply),
-            EngineCommand::Stop => {
+            Command::SetLink { link } => engine.set_link(link, order.reply),
+            Command::Status {} | Command::Subscribe {} | Command::LogLevel { .. } => {
+                unreachable!("the control thread answers it");
+            }
+            Command::Stop {} => {
                 self.peer.send_outdate_notice(engine, &self.replica);
                 order.reply.ok(OkBody::Empty);
                 engine.ports.prepare_exit();

@@ -2,8 +2,8 @@
 
 use super::{Cluster, hot_promote};
 use crate::checkpoint::{Commit, Flush, SyncMode, TuningChange};
-use crate::control::{EngineCommand, State};
-use crate::spec::{DriveAction, LinkSettings, UserLimits};
+use crate::control::{Command, State};
+use crate::spec::{LinkSettings, UserLimits};
 
 impl Cluster {
     /// Issues a random command, as an administrator or a degraded cluster might.
@@ -19,7 +19,7 @@ impl Cluster {
             return if self.has_outdate_notice() {
                 self.enter_solo(owner, self.generation + 1, None);
             } else {
-                self.order(self.another(owner), EngineCommand::Stop);
+                self.order(self.another(owner), Command::Stop {});
             };
         }
         if self.is_waiting() {
@@ -38,9 +38,9 @@ impl Cluster {
                 self.demote(owner, timeout_ms);
             }
             // A secondary that stops cleanly sends an outdate notice.
-            3 => self.order(other, EngineCommand::Stop),
+            3 => self.order(other, Command::Stop {}),
             4 => {
-                self.order(owner, EngineCommand::Stop);
+                self.order(owner, Command::Stop {});
             }
             5..=7 if self.outdated == Some(owner) => {
                 self.outdated = None;
@@ -62,9 +62,9 @@ impl Cluster {
             12 => self.demote(other, 0),
             15 => {
                 // Terminate the guest as unhealthy, or run a health check.
-                let commands = [EngineCommand::EndGuest, EngineCommand::CheckGuest];
+                let commands = [Command::EndGuest {}, Command::CheckGuest {}];
                 let order = commands[self.world.below(2)].clone();
-                if let (EngineCommand::EndGuest, Some(timeline)) = (&order, self.timeline(owner)) {
+                if let (Command::EndGuest {}, Some(timeline)) = (&order, self.timeline(owner)) {
                     self.world.oracle.borrow_mut().offer_end(timeline);
                 }
                 self.order(owner, order);
@@ -83,9 +83,9 @@ impl Cluster {
             return;
         };
         let number = self.world.below(4);
-        let command = EngineCommand::ChangeDrive {
+        let command = Command::ChangeMedium {
             name: "sda".to_owned(),
-            action: DriveAction::for_medium((number > 0).then(|| format!("/{number}.iso").into())),
+            path: (number > 0).then(|| format!("/{number}.iso").into()),
             force: false,
         };
         self.commands += 1;
@@ -119,9 +119,9 @@ impl Cluster {
             if !self.world.one_in(5) {
                 tuning.sync_mode = Some(SyncMode::Compare);
             }
-            self.order(self.another(node), EngineCommand::Configure { tuning });
+            self.order(self.another(node), Command::Configure { tuning });
         }
-        self.order(node, EngineCommand::Configure { tuning });
+        self.order(node, Command::Configure { tuning });
         self.reconfigure(self.world.below(self.world.nodes));
     }
 
@@ -134,7 +134,7 @@ impl Cluster {
             hold_bytes: [65_536, 1 << 20][self.world.below(2)],
             ..spec.limits
         };
-        self.order(node, EngineCommand::SetLimits { limits });
+        self.order(node, Command::SetLimits { limits });
         let link = LinkSettings {
             listen: spec.listen,
             peers: spec.peers,
@@ -142,6 +142,6 @@ impl Cluster {
             rdma: spec.rdma,
             key_replaced: true,
         };
-        self.order(node, EngineCommand::SetLink { link });
+        self.order(node, Command::SetLink { link });
     }
 }
