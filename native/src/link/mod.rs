@@ -108,6 +108,11 @@ pub enum LinkError {
 }
 
 impl LinkError {
+    /// See [`Self::UnexpectedFrame`].
+    pub fn unexpected(found: crate::wire::FrameKind, state: &'static str) -> Self {
+        Self::UnexpectedFrame { found, state }
+    }
+
     /// The error category, for rate-limited logging.
     fn kind(&self) -> &'static str {
         match self {

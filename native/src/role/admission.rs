@@ -6,6 +6,7 @@ use uuid::Uuid;
 
 use crate::guest::cpu::Cpu;
 use crate::role::replica::{Replica, ReplicaState};
+use crate::spec::Spec;
 use crate::wire::{Fingerprint, Hello, RefuseCode, negotiate};
 
 /// The local identity that a connecting primary must match.
@@ -21,6 +22,18 @@ pub struct LocalIdentity<'a> {
     pub fingerprint: &'a Fingerprint,
     /// The CPU that this host provides.
     pub cpu: Option<&'a Cpu>,
+}
+
+impl<'a> LocalIdentity<'a> {
+    pub fn of(spec: &'a Spec, fingerprint: &'a Fingerprint, cpu: Option<&'a Cpu>) -> Self {
+        Self {
+            node: &spec.node,
+            resource: &spec.resource,
+            vm_uuid: spec.machine.uuid,
+            fingerprint,
+            cpu,
+        }
+    }
 }
 
 /// What happens to the local replica when a primary is accepted.

@@ -8,8 +8,7 @@ use super::{Demotion, Engine, Fatal, IdleDetector, Mode, Next, Ports, Primary};
 use crate::control::{Command, ErrorCode, OkBody, PendingCommand, PromoteMode, ReplyHandle};
 use crate::disk::{OtherHolders, Storage, Writes};
 use crate::guest::{Network, RunControl, Vm};
-use crate::link::Accept;
-use crate::link::LinkError;
+use crate::link::{Accept, LinkError};
 use crate::release::{PeerOutdated, Promoted, Solo};
 use crate::report;
 use crate::role::PeerCaller;
@@ -68,14 +67,10 @@ impl<P: Ports> Primary<P> {
             Command::TakeOverDisks { .. } if matches!(self.output.mode(), Mode::Parked) => {
                 self.check_disks(reply);
             }
-            Command::TakeOverDisks { .. } => {
-                reply.error(ErrorCode::WrongRole, ALREADY_HAS_GUEST);
-            }
+            Command::TakeOverDisks { .. } => reply.error(ErrorCode::WrongRole, ALREADY_HAS_GUEST),
             Command::Promote {
                 mode, generation, ..
-            } => {
-                self.unpark(engine, mode, generation, reply)?;
-            }
+            } => self.unpark(engine, mode, generation, reply)?,
             Command::RestartStatistics {} => {
                 // Also refresh the published counters.
                 engine.statistics.restart();
@@ -200,31 +195,19 @@ impl<P: Ports> Primary<P> {
     /// Handles a connection from another primary. Only a parked guest yields, and only to a newer generation of the
     /// same VM.
     fn handle_connection(&mut self, engine: &Engine<P>, caller: PeerCaller<P>) -> Option<Next<P>> {
-        let local = LocalIdentity {
-            node: &engine.spec.node,
-            resource: &engine.spec.resource,
-            vm_uuid: engine.spec.machine.uuid,
-            fingerprint: &self.guest.fingerprint,
-            cpu: self.guest.vm.cpu(),
-        };
+        let local = LocalIdentity::of(&engine.spec, &self.guest.fingerprint, self.guest.vm.cpu());
+        let (ours, theirs) = (self.guest.generation(), caller.hello.generation);
         let (code, message) = match identify(&local, &caller.hello) {
-            Ok(())
-                if matches!(self.output.mode(), Mode::Parked)
-                    && caller.hello.generation > self.guest.generation() =>
-            {
+            Ok(()) if matches!(self.output.mode(), Mode::Parked) && theirs > ours => {
                 tracing::info!(
-                    theirs = caller.hello.generation,
-                    ours = self.guest.generation(),
+                    theirs,
+                    ours,
                     "the peer runs a newer generation; discarding the parked guest"
                 );
                 return Some(Next::Secondary(Some(caller)));
             }
             Ok(()) => {
-                let message = format!(
-                    "{} holds the guest in generation {}",
-                    engine.spec.node,
-                    self.guest.generation()
-                );
+                let message = format!("{} holds the guest in generation {ours}", engine.spec.node);
                 (RefuseCode::Role, message)
             }
             Err(refusal) => refusal,
@@ -321,11 +304,9 @@ impl<P: Ports> Primary<P> {
                 self.guest.generation()
             );
             reply.error(ErrorCode::StaleGeneration, message);
+        } else if let Err(why) = self.open_disks() {
+            reply.error(ErrorCode::DiskUnavailable, why);
         } else {
-            if let Err(why) = self.open_disks() {
-                reply.error(ErrorCode::DiskUnavailable, why);
-                return Ok(());
-            }
             self.guest.begin_generation(generation);
             self.output.continue_from(0);
             self.guest.lifecycle.unpark();

@@ -302,10 +302,10 @@ impl Comparison {
         };
         let permit = count
             .and_then(|count| Matched::from_frame(header, count, run.base, run.offered.len()))
-            .ok_or(LinkError::UnexpectedFrame {
-                found: FrameKind::Matched,
-                state: "it names packets that were not offered",
-            })?;
+            .ok_or(LinkError::unexpected(
+                FrameKind::Matched,
+                "it names packets that were not offered",
+            ))?;
         guest.disks().reveal(output.next_epoch());
         output.release_matched(engine, &permit);
         let now = engine.now();
@@ -325,10 +325,10 @@ impl Comparison {
         header: &Header,
         unmatched: Option<Unmatched>,
     ) -> Result<(), LinkError> {
-        let unmatched = unmatched.ok_or(LinkError::UnexpectedFrame {
-            found: FrameKind::Unmatched,
-            state: "its payload is invalid",
-        })?;
+        let unmatched = unmatched.ok_or(LinkError::unexpected(
+            FrameKind::Unmatched,
+            "its payload is invalid",
+        ))?;
         if (self.run.as_ref()).is_some_and(|run| run.base.epoch == header.epoch) {
             self.end(unmatched, now);
         }

@@ -96,12 +96,8 @@ impl<P: Ports> Primary<P> {
             let (header, generation) = (frame.header, self.guest.generation());
             let is_acked =
                 (header.generation, header.epoch) == (generation, self.output.acked_epoch());
-            let require = |is_expected: bool, state| {
-                let found = header.kind;
-                is_expected
-                    .then_some(())
-                    .ok_or(LinkError::UnexpectedFrame { found, state })
-            };
+            let unexpected = |state| LinkError::unexpected(header.kind, state);
+            let require = |holds: bool, state| holds.then_some(()).ok_or_else(|| unexpected(state));
             match header.kind {
                 FrameKind::Ack => {
                     let progress = self.checkpoints().handle_ack(engine, &header)?;
@@ -165,7 +161,7 @@ impl<P: Ports> Primary<P> {
                 FrameKind::Input => _ = self.guest.vm.deliver(frame.payload)?,
                 FrameKind::Heartbeat if is_acked => self.peer.record_progress(engine.now()),
                 FrameKind::Heartbeat => {}
-                _ => require(false, "this side is a primary")?,
+                _ => return Err(unexpected("this side is a primary")),
             }
         }
         Ok(())

@@ -1,5 +1,6 @@
 //! Handles supervisor commands on the secondary.
 
+use super::StepOutcome::Leave;
 use super::checks::{refuse_cold, refuse_outdate};
 use super::disks::refuse_disks;
 use super::{Engine, Fatal, Next, Ports, Secondary, StepOutcome};
@@ -12,27 +13,23 @@ impl<P: Ports> Secondary<P> {
     pub(super) fn dispatch(
         mut self: Box<Self>,
         engine: &mut Engine<P>,
-        order: PendingCommand,
+        PendingCommand { command, reply }: PendingCommand,
     ) -> Result<StepOutcome<P>, Fatal> {
-        match order.command {
+        match command {
             Command::TakeOverDisks {
                 generation,
                 connections,
             } => match self.prepare_hot(engine, generation, connections) {
-                Some((code, message)) => order.reply.error(code, message),
-                None => order.reply.ok(OkBody::Empty),
+                Some((code, message)) => reply.error(code, message),
+                None => reply.ok(OkBody::Empty),
             },
             Command::Promote {
                 mode: PromoteMode::Hot,
                 generation,
                 connections,
             } => match self.prepare_hot(engine, generation, connections) {
-                Some((code, message)) => order.reply.error(code, message),
-                None => {
-                    return self
-                        .promote_hot(engine, generation, order.reply)
-                        .map(StepOutcome::Leave);
-                }
+                Some((code, message)) => reply.error(code, message),
+                None => return self.promote_hot(engine, generation, reply).map(Leave),
             },
             Command::Promote {
                 mode: PromoteMode::Cold,
@@ -41,12 +38,8 @@ impl<P: Ports> Secondary<P> {
             } => match refuse_cold(engine, &self.replica, &self.peer)
                 .or_else(|| refuse_disks(engine, self.guest.disks()))
             {
-                Some((code, message)) => order.reply.error(code, message),
-                None => {
-                    return self
-                        .promote_cold(engine, generation, order.reply)
-                        .map(StepOutcome::Leave);
-                }
+                Some((code, message)) => reply.error(code, message),
+                None => return self.promote_cold(engine, generation, reply).map(Leave),
             },
             Command::Demote { .. }
             | Command::EnterSolo { .. }
@@ -59,7 +52,7 @@ impl<P: Ports> Secondary<P> {
             | Command::ResizeDisk { .. }
             | Command::ChangeMedium { .. }
             | Command::EndGuest {}
-            | Command::RestartStatistics {} => order.reply.error(
+            | Command::RestartStatistics {} => reply.error(
                 ErrorCode::WrongRole,
                 format!(
                     "this command needs a primary; this engine is secondary ({:?})",
@@ -68,33 +61,31 @@ impl<P: Ports> Secondary<P> {
             ),
             Command::Outdate { through } => {
                 if let Some((code, message)) = refuse_outdate(&self.replica, &self.peer, through) {
-                    order.reply.error(code, message);
+                    reply.error(code, message);
                 } else {
                     self.outdate(engine, through);
-                    order.reply.ok(OkBody::Empty);
+                    reply.ok(OkBody::Empty);
                 }
             }
             Command::AcceptGenerations { first, last } => {
                 engine.accepted_generations = first..=last;
-                order.reply.ok(OkBody::Empty);
+                reply.ok(OkBody::Empty);
             }
-            Command::CheckGuest {} => self.ping_qemu(order.reply)?,
-            Command::Configure { tuning } => {
-                order.reply.configured(engine.configure(&tuning));
-            }
+            Command::CheckGuest {} => self.ping_qemu(reply)?,
+            Command::Configure { tuning } => reply.configured(engine.configure(&tuning)),
             Command::SetLimits { limits } => {
-                engine.set_limits(&self.guest, limits, order.reply);
+                engine.set_limits(&self.guest, limits, reply);
                 self.ingress_buffer.set_silence(engine.spec.silence());
             }
-            Command::SetLink { link } => engine.set_link(link, order.reply),
+            Command::SetLink { link } => engine.set_link(link, reply),
             Command::Status {} | Command::Subscribe {} | Command::LogLevel { .. } => {
                 unreachable!("the control thread answers it");
             }
             Command::Stop {} => {
                 self.peer.send_outdate_notice(engine, &self.replica);
-                order.reply.ok(OkBody::Empty);
+                reply.ok(OkBody::Empty);
                 engine.ports.prepare_exit();
-                return Ok(StepOutcome::Leave(Next::Stopped));
+                return Ok(Leave(Next::Stopped));
             }
         }
         Ok(StepOutcome::Stay(self))

@@ -41,13 +41,7 @@ impl<P: Ports> Secondary<P> {
         engine: &Engine<P>,
         caller: PeerCaller<P>,
     ) -> Option<PeerCaller<P>> {
-        let local = LocalIdentity {
-            node: &engine.spec.node,
-            resource: &engine.spec.resource,
-            vm_uuid: engine.spec.machine.uuid,
-            fingerprint: &self.fingerprint,
-            cpu: self.guest.cpu(),
-        };
+        let local = LocalIdentity::of(&engine.spec, &self.fingerprint, self.guest.cpu());
         match admit(
             &local,
             &self.replica,

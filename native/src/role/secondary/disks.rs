@@ -60,10 +60,8 @@ impl DiskState {
             let next = Writes::new(sizes.len());
             disks.queue_batch(std::mem::replace(&mut self.copied, next));
         } else if self.copied.charged() as u64 > batch_charge_max(&sizes) {
-            return Err(LinkError::UnexpectedFrame {
-                found: FrameKind::DiskCopy,
-                state: "the disk resync batch exceeds its size limit",
-            });
+            let state = "the disk resync batch exceeds its size limit";
+            return Err(LinkError::unexpected(FrameKind::DiskCopy, state));
         }
         Ok(())
     }

@@ -118,10 +118,8 @@ impl DriveChanges {
         if let Err(reason) = guest.replace(&next.change) {
             tracing::error!(reason, "failed to change a drive of the replica");
             assembly.resize_disks(&guest.disks().sizes());
-            return Err(LinkError::UnexpectedFrame {
-                found: FrameKind::DriveChangeCommit,
-                state: "this side failed to change the drive",
-            });
+            let state = "this side failed to change the drive";
+            return Err(LinkError::unexpected(FrameKind::DriveChangeCommit, state));
         }
         Ok(Some(next))
     }
@@ -157,5 +155,5 @@ pub fn send_result<P: Ports>(
 
 pub fn unexpected(found: FrameKind) -> LinkError {
     let state = "this side is not ready for a drive change";
-    LinkError::UnexpectedFrame { found, state }
+    LinkError::unexpected(found, state)
 }

@@ -32,28 +32,21 @@ fn check_frame_allowed(
     } else {
         return Ok(());
     };
-    Err(LinkError::UnexpectedFrame {
-        found: found.kind,
-        state,
-    })
+    Err(LinkError::unexpected(found.kind, state))
 }
 
 /// Parses the generation of a role reversal. Any other payload is a protocol error.
 fn read_generation(found: FrameKind, payload: &[u8]) -> Result<u64, LinkError> {
-    let bytes = <[u8; 8]>::try_from(payload).map_err(|_| LinkError::UnexpectedFrame {
-        found,
-        state: "its payload is not an 8-byte generation",
-    })?;
+    let bytes = <[u8; 8]>::try_from(payload)
+        .map_err(|_| LinkError::unexpected(found, "its payload is not an 8-byte generation"))?;
     Ok(u64::from_le_bytes(bytes))
 }
 
 /// Adds an entry of the primary's change record to the local one.
 fn import_changes(disks: &impl Storage, header: &Header, entry: &[u8]) -> Result<(), LinkError> {
     let added = disks.with_changes(|record, _| record.import(header.generation, entry));
-    added.ok_or(LinkError::UnexpectedFrame {
-        found: header.kind,
-        state: "its change record is invalid",
-    })
+    let state = "its change record is invalid";
+    added.ok_or(LinkError::unexpected(header.kind, state))
 }
 
 impl<P: Ports> Secondary<P> {
@@ -154,10 +147,10 @@ impl<P: Ports> Secondary<P> {
                 self.begin_initial_sync(engine, &header, primary)?;
             }
             FrameKind::DiskBegin if self.replica.state == ReplicaState::Receiving => {
-                let copies = decode_copies(frame.payload).ok_or(LinkError::UnexpectedFrame {
-                    found: FrameKind::DiskBegin,
-                    state: "its list of disks is truncated",
-                })?;
+                let copies = decode_copies(frame.payload).ok_or(LinkError::unexpected(
+                    FrameKind::DiskBegin,
+                    "its list of disks is truncated",
+                ))?;
                 self.guest.disks().receive(copies);
             }
             FrameKind::DiskCopy if self.replica.state == ReplicaState::Receiving => {
@@ -218,10 +211,7 @@ impl<P: Ports> Secondary<P> {
                 self.confirm(engine, ControlKind::EndAck, &header)?;
             }
             found => {
-                return Err(LinkError::UnexpectedFrame {
-                    found,
-                    state: "this side is a secondary",
-                });
+                return Err(LinkError::unexpected(found, "this side is a secondary"));
             }
         }
         Ok(true)

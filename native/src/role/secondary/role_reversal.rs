@@ -100,10 +100,8 @@ impl RoleReversal {
                 Some(ReplicaHolder { generation, node })
             }
             _ => {
-                return Err(LinkError::UnexpectedFrame {
-                    found: FrameKind::Handover,
-                    state: "this side has not prepared a role reversal",
-                });
+                let state = "this side has not prepared a role reversal";
+                return Err(LinkError::unexpected(FrameKind::Handover, state));
             }
         };
         replica.state = ReplicaState::HandedOver;

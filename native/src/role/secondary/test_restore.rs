@@ -40,7 +40,7 @@ impl<T> TestRestoreStage<T> {
             _ if is_complete => return Ok(()),
             _ => "the test restore has not passed",
         };
-        Err(LinkError::UnexpectedFrame { found, state })
+        Err(LinkError::unexpected(found, state))
     }
 
     /// Appends a piece of the device state, which is limited to `limit` bytes in total.
@@ -50,10 +50,10 @@ impl<T> TestRestoreStage<T> {
                 device_state.extend_from_slice(piece);
                 Ok(())
             }
-            _ => Err(LinkError::UnexpectedFrame {
-                found: FrameKind::TrialState,
-                state: "the test restore state is unexpected or too large",
-            }),
+            _ => Err(LinkError::unexpected(
+                FrameKind::TrialState,
+                "the test restore state is unexpected or too large",
+            )),
         }
     }
 }
@@ -88,10 +88,10 @@ impl<T: TestRestore> TestRestoreStage<T> {
             } => Ok(Some((epoch, Some(load_error(&why))))),
             other => {
                 *self = other;
-                Err(LinkError::UnexpectedFrame {
-                    found: FrameKind::Trial,
-                    state: "no test restore has been prepared",
-                })
+                Err(LinkError::unexpected(
+                    FrameKind::Trial,
+                    "no test restore has been prepared",
+                ))
             }
         }
     }

@@ -230,11 +230,10 @@ impl OutputCommit {
         let Some((earlier, _)) = &self.overlapped else {
             return Ok(None);
         };
-        let permit =
-            Acked::from_frame(header, earlier.awaited).ok_or(LinkError::UnexpectedFrame {
-                found: FrameKind::Ack,
-                state: "an earlier transaction is in flight",
-            })?;
+        let permit = Acked::from_frame(header, earlier.awaited).ok_or(LinkError::unexpected(
+            FrameKind::Ack,
+            "an earlier transaction is in flight",
+        ))?;
         self.acked_epoch = permit.epoch();
         disks.start_writeback(&permit);
         engine.egress.release_epoch(&permit, &mut self.buffer);
@@ -256,10 +255,7 @@ impl OutputCommit {
         header: &Header,
         written: u64,
     ) -> Result<(InFlight, Instant, Progress), LinkError> {
-        let unexpected = |state| LinkError::UnexpectedFrame {
-            found: FrameKind::Ack,
-            state,
-        };
+        let unexpected = |state| LinkError::unexpected(FrameKind::Ack, state);
         let permit = (self.in_flight.as_ref())
             .and_then(|in_flight| Acked::from_frame(header, in_flight.awaited))
             .ok_or_else(|| unexpected("no matching transaction is in flight"))?;

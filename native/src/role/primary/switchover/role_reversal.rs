@@ -32,29 +32,29 @@ pub enum RoleReversal<P: Ports> {
     /// Requested, and waiting for a complete replica. The target will start `generation`.
     Wanted { generation: u64 },
     /// Both hosts are preparing.
-    Preparing {
-        generation: u64,
-        standby: P::Standby,
-        until: Instant,
-        is_tracked: bool,
-    },
+    Preparing(Preparation<P>),
     /// Both hosts are ready.
-    Ready {
-        generation: u64,
-        standby: P::Standby,
-    },
+    Ready(Preparation<P>),
+}
+
+pub struct Preparation<P: Ports> {
+    generation: u64,
+    standby: P::Standby,
+    until: Instant,
+    /// The target has enabled dirty tracking.
+    is_tracked: bool,
 }
 
 impl<P: Ports> RoleReversal<P> {
     /// Whether the final checkpoint must wait for the preparation.
     pub fn is_pending(&self) -> bool {
-        matches!(self, Self::Wanted { .. } | Self::Preparing { .. })
+        matches!(self, Self::Wanted { .. } | Self::Preparing(_))
     }
 
     /// The generation that the target will start, once both hosts are ready.
     pub fn generation(&self) -> Option<u64> {
         match self {
-            Self::Ready { generation, .. } => Some(*generation),
+            Self::Ready(it) => Some(it.generation),
             _ => None,
         }
     }
@@ -62,21 +62,22 @@ impl<P: Ports> RoleReversal<P> {
     /// Deadline of the preparation.
     pub fn until(&self) -> Option<Instant> {
         match self {
-            Self::Preparing { until, .. } => Some(*until),
+            Self::Preparing(it) => Some(it.until),
             _ => None,
         }
     }
 
     /// Records that the target has enabled dirty tracking.
     pub fn note_tracked(&mut self) {
-        if let Self::Preparing { is_tracked, .. } = self {
-            *is_tracked = true;
+        if let Self::Preparing(it) = self {
+            it.is_tracked = true;
         }
     }
 
     /// Restarts the preparation, because the target discards its part on a disconnection.
     pub fn restart(&mut self) {
-        if let Self::Preparing { generation, .. } | Self::Ready { generation, .. } = *self {
+        if let Self::Preparing(it) | Self::Ready(it) = self {
+            let generation = it.generation;
             *self = Self::Wanted { generation };
         }
     }
@@ -106,34 +107,19 @@ impl<P: Ports> RoleReversal<P> {
                 let started =
                     (engine.ports).start_standby(spec, &guest.vm, &guest.fingerprint, measures);
                 let left = deadline.saturating_duration_since(now);
-                *self = Self::Preparing {
+                *self = Self::Preparing(Preparation {
                     generation,
                     standby: started.map_err(|error| report::chain(&error))?,
                     until: now + preparation_time(pages, left, spec.ack_timeout()),
                     is_tracked: false,
-                };
+                });
                 return Ok(Some(generation));
             }
-            Self::Preparing {
-                generation,
-                mut standby,
-                until,
-                is_tracked,
-            } => {
-                *self = match standby.outcome().transpose()? {
-                    Some(()) if is_tracked => Self::Ready {
-                        generation,
-                        standby,
-                    },
-                    _ if now >= until => return Err("the preparation timed out".to_owned()),
-                    _ => Self::Preparing {
-                        generation,
-                        standby,
-                        until,
-                        is_tracked,
-                    },
-                };
-            }
+            Self::Preparing(mut it) => match it.standby.outcome().transpose()? {
+                Some(()) if it.is_tracked => *self = Self::Ready(it),
+                _ if now >= it.until => return Err("the preparation timed out".to_owned()),
+                _ => *self = Self::Preparing(it),
+            },
             other => *self = other,
         }
         Ok(None)
@@ -147,21 +133,17 @@ impl<P: Ports> RoleReversal<P> {
         peer: &mut Peer<P>,
         device_state: &[u8],
     ) -> Option<RetainedReplica<P>> {
-        let Self::Ready {
-            generation,
-            standby,
-        } = self
-        else {
+        let Self::Ready(ready) = self else {
             return None;
         };
-        let (vm, secondary_buffers) = standby.into_parts();
+        let (vm, secondary_buffers) = ready.standby.into_parts();
         Some(RetainedReplica {
             guest: vm,
             secondary_buffers,
             fingerprint: guest.fingerprint.clone(),
             device_state: device_state.to_vec(),
             captured: halted_at(engine, &guest.vm),
-            generation,
+            generation: ready.generation,
             new_primary: peer.replica_holder()?,
             node: peer.name().to_owned(),
             kernel: peer.kernel().map(str::to_owned),

@@ -50,10 +50,8 @@ impl<P: Ports> Comparison<P> {
             && (header.generation, header.epoch) == (replica.generation, replica.epoch)
             && !self.following.as_ref().is_some_and(is_in_use);
         let request = Follow::decode(payload).filter(|_| is_expected);
-        request.ok_or(LinkError::UnexpectedFrame {
-            found: FrameKind::Follow,
-            state: "no checkpoint precedes it, or its payload is invalid",
-        })
+        let state = "no checkpoint precedes it, or its payload is invalid";
+        request.ok_or(LinkError::unexpected(FrameKind::Follow, state))
     }
 
     /// Begins a comparison, or returns why it cannot. Starts a follower if there is none.
