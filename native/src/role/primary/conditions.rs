@@ -189,7 +189,6 @@ impl<P: Ports> Primary<P> {
         let demotion = (self.demotion.as_ref())
             .filter(|_| !matches!(self.output.mode(), Mode::EnteringSolo(_)));
         let deadlines = [
-            self.peer.has_failed().then_some(now),
             self.peer.link().map(Link::next_check),
             self.ingress.next_poll(now),
             sync.and_then(|sync| sync.next(now)).filter(|_| may_send()),

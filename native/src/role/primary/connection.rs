@@ -23,6 +23,7 @@ impl<P: Ports> Primary<P> {
             let welcome = self.peer.connect(engine, accepted);
             let outcome = self.on_connected(engine, &welcome);
             self.settle(engine, outcome)?;
+            self.publish_status(engine);
         }
         let (may_replace, gets_all_writes) =
             (self.may_replace_link(), self.replicates_all_writes());
@@ -56,7 +57,6 @@ impl<P: Ports> Primary<P> {
             }
             None => self.begin_initial_sync(engine, welcome)?,
         }
-        self.publish_status(engine);
         Ok(())
     }
 
@@ -206,13 +206,16 @@ impl<P: Ports> Primary<P> {
         self.finish_shutdown_if_solo(engine);
     }
 
-    /// Reacts to the `outcome` of a part's work, and to a power-off that the part has seen.
+    /// Reacts to the `outcome` of a part's work, and to a power-off or a failed write that the part has recorded.
     pub(super) fn settle(
         &mut self,
         engine: &mut Engine<P>,
         outcome: Result<(), Failure>,
     ) -> Result<(), Fatal> {
         self.finish_shutdown_if_solo(engine);
+        if self.peer.has_failed() {
+            self.serve_link(engine);
+        }
         match outcome {
             Ok(()) => {}
             Err(Failure::Fatal(fatal)) => return Err(fatal),

@@ -29,7 +29,7 @@ impl<P: Ports> Primary<P> {
         engine.egress.set_active(true);
 
         // The secondary and the disks.
-        if ready.link || self.peer.has_failed() {
+        if ready.link {
             self.serve_link(engine);
         }
         self.poll_write_back(engine)?;
@@ -42,7 +42,7 @@ impl<P: Ports> Primary<P> {
             self.output.read(engine, &mut self.guest)?;
         }
         if ready.inbound || self.ingress.is_blocked() {
-            self.deliver_inputs(engine)?;
+            self.attempt(engine, Self::deliver_inputs)?;
         }
         self.serve_guest(engine, ready)?;
 
@@ -53,16 +53,17 @@ impl<P: Ports> Primary<P> {
             }
             self.enforce_error_policy(engine)?;
         }
-        self.advance_drive_change(engine)?;
+        self.attempt(engine, Self::advance_drive_change)?;
 
         // Replication.
         self.attempt(engine, Self::measure_epoch)?;
         self.enforce_limits(engine)?;
         self.attempt(engine, Self::advance_initial_sync)?;
         self.advance_comparison(engine);
+        self.settle(engine, Ok(()))?;
         if self.is_checkpoint_due(engine) {
             // Mirror the queued inbound packets now. Otherwise they would wait for the end of the pause.
-            self.deliver_inputs(engine)?;
+            self.attempt(engine, Self::deliver_inputs)?;
         }
         if self.is_checkpoint_due(engine) {
             self.attempt(engine, Self::checkpoint)?;
@@ -79,17 +80,15 @@ impl<P: Ports> Primary<P> {
             "the output buffer must be empty in solo mode"
         );
         debug_assert_eq!(self.demotion.is_some(), self.guest.lifecycle.is_demoting());
-        // The end of the link can change the outcome of a demotion, so the next iteration handles that first.
-        if !self.peer.has_failed()
-            && let Some(next) = self.advance_demotion(engine)?
-        {
+        if let Some(next) = self.advance_demotion(engine)? {
             return Ok(Some(next));
         }
+        debug_assert!(!self.peer.has_failed() || self.forwarding_until.is_some());
         self.publish_if_due(engine);
         Ok(None)
     }
 
-    /// Runs `work`, whose failure may end the link.
+    /// Runs `work`, which may write to the link or fail. The link ends only after it has returned.
     fn attempt(
         &mut self,
         engine: &mut Engine<P>,
@@ -122,7 +121,7 @@ impl<P: Ports> Primary<P> {
         )))
     }
 
-    fn deliver_inputs(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
+    fn deliver_inputs(&mut self, engine: &mut Engine<P>) -> Result<(), Failure> {
         let has_replica = self.has_replica();
         let (guest, peer, comparison) = (&mut self.guest, &mut self.peer, &mut self.comparison);
         (self.ingress).deliver(engine, guest, &self.output, peer, comparison, has_replica)?;
@@ -162,10 +161,11 @@ impl<P: Ports> Primary<P> {
         Ok(())
     }
 
-    fn advance_drive_change(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
+    fn advance_drive_change(&mut self, engine: &mut Engine<P>) -> Result<(), Failure> {
         let is_protected = self.is_protected();
         let (guest, peer, staged) = (&mut self.guest, &mut self.peer, self.capture.staged());
-        (self.drive_changes).advance(engine, guest, &self.output, peer, staged, is_protected)
+        (self.drive_changes).advance(engine, guest, &self.output, peer, staged, is_protected)?;
+        Ok(())
     }
 
     fn measure_epoch(&mut self, engine: &mut Engine<P>) -> Result<(), Failure> {
@@ -266,11 +266,10 @@ impl<P: Ports> Primary<P> {
         let may_offer = guest.lifecycle.is_final_released() && self.is_ready_for_checkpoint();
         let peer = &mut self.peer;
         match demotion.decide(engine, output, peer, may_offer) {
-            Action::Wait => self.demotion = Some(demotion),
+            Action::Wait => {}
             Action::Offer => {
                 demotion.offer(guest, output, peer);
                 peer.flush(staging.body());
-                self.demotion = Some(demotion);
             }
             Action::CloseLink => {
                 self.demotion = Some(demotion);
@@ -278,20 +277,22 @@ impl<P: Ports> Primary<P> {
                 return self.advance_demotion(engine);
             }
             Action::HandOver => {
-                match demotion.hand_over(engine, guest, output, peer, staging.device_state()) {
-                    Some(retained) => return Ok(Some(Next::Replica(Box::new(retained)))),
-                    None => self.forwarding_until = Some(engine.now() + FORWARD_TIMEOUT),
-                }
+                let retained =
+                    demotion.hand_over(engine, guest, output, peer, staging.device_state());
+                self.forwarding_until = retained.is_none().then(|| engine.now() + FORWARD_TIMEOUT);
+                return Ok(retained.map(|retained| Next::Replica(Box::new(retained))));
             }
             Action::Park => {
                 self.demotion = Some(demotion);
-                self.park(engine)?;
+                return self.park(engine).map(|()| None);
             }
             Action::Discard => {
                 demotion.discard(engine, guest, output);
                 return Ok(Some(Next::Secondary(None)));
             }
         }
+        self.demotion = Some(demotion);
+        self.settle(engine, Ok(()))?;
         Ok(None)
     }
 

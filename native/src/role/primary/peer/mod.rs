@@ -44,7 +44,7 @@ pub struct PeerReplica<P: Ports> {
 /// The primary's view of its secondary.
 pub struct Peer<P: Ports> {
     link: Option<PeerLink<P>>,
-    /// The error of a failed write, until the event loop closes the link.
+    /// The error of a failed write, until the part that wrote has returned.
     failure: Option<LinkError>,
     ack_timeout: AckTimeout,
     reconnect: Reconnect,
