@@ -6,6 +6,7 @@ import * as v from 'valibot';
 import { bounded } from '../common/bounded.js';
 import { limits } from '../common/limits.js';
 import type { ResourcePaths } from '../common/paths.js';
+import { readRecord } from './read-record.js';
 import { readSettingsRecord } from './settings-record.js';
 
 const domainRecord = v.object({ path: v.string(), sha256: v.nullable(v.string()) });
@@ -58,15 +59,6 @@ export function markEmpty({ empty_marker }: ResourcePaths, isEmpty: boolean): bo
   } catch {
     return false;
   }
-}
-
-async function readRecord<Output>(
-  path: string,
-  schema: v.GenericSchema<unknown, Output>,
-): Promise<Output | undefined> {
-  const text = await readFile(path, 'utf8').catch(() => '');
-  const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), schema), text);
-  return parsed.success ? parsed.output : undefined;
 }
 
 /** Returns null unless `path` is a readable file of an acceptable size. */

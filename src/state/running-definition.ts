@@ -1,10 +1,11 @@
 // The records from which the libvirt server describes a running guest.
-import { readFile, writeFile } from 'node:fs/promises';
+import { writeFile } from 'node:fs/promises';
 import * as v from 'valibot';
 import type { ResourcePaths } from '../common/paths.js';
 import { readConfigFile } from '../config/read-config.js';
 import { blankPasswords } from '../domain/blank-passwords.js';
 import type { Vm } from '../domain/vm.js';
+import { readRecord } from './read-record.js';
 
 const definitionRecord = v.object({
   /** The domain XML with which the instance started, without display passwords. */
@@ -51,13 +52,4 @@ export async function readRunningDefinition(paths: ResourcePaths): Promise<Runni
     readRecord(machineFile(paths), runningMachine),
   ]);
   return spec && { ...definition, machine: machine ?? spec.machine, vnc_address: spec.machine.vnc?.address };
-}
-
-async function readRecord<Output>(
-  path: string,
-  schema: v.GenericSchema<unknown, Output>,
-): Promise<Output | undefined> {
-  const text = await readFile(path, 'utf8').catch(() => '');
-  const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), schema), text);
-  return parsed.success ? parsed.output : undefined;
 }

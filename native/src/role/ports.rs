@@ -170,10 +170,3 @@ pub struct Ready {
     /// The VM has exited.
     pub guest_exited: bool,
 }
-
-impl Ready {
-    /// Whether no source is ready.
-    pub fn is_nothing(self) -> bool {
-        self == Self::default()
-    }
-}

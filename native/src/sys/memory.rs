@@ -71,25 +71,6 @@ impl MemoryFile {
     pub fn inode(&self) -> io::Result<u64> {
         Ok(rustix::fs::fstat(&self.file)?.st_ino)
     }
-
-    /// Reads the whole file into `into` and returns its length.
-    ///
-    /// # Errors
-    /// `FileTooLarge` if the content does not fit.
-    pub fn read_all(&self, into: &mut [u8]) -> io::Result<usize> {
-        let mut done = 0;
-        loop {
-            if done == into.len() {
-                return Err(io::Error::from(io::ErrorKind::FileTooLarge));
-            }
-            match rustix::io::pread(&self.file, &mut into[done..], done as u64) {
-                Ok(0) => return Ok(done),
-                Ok(n) => done += n,
-                Err(rustix::io::Errno::INTR) => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
-    }
 }
 
 impl AsFd for MemoryFile {
@@ -406,12 +387,5 @@ mod tests {
         SharedMapping::new(&file)
             .expect("map")
             .copy_out(4095, &mut [0; 2]);
-    }
-
-    #[test]
-    fn content_larger_than_the_buffer_is_refused() {
-        let file = MemoryFile::create("test", 4096).expect("memfd");
-        assert!(file.read_all(&mut [0; 100]).is_err());
-        assert_eq!(file.read_all(&mut [0; 5000]).expect("fits"), 4096);
     }
 }
