@@ -79,8 +79,14 @@ export async function withDigests(
     const isRead = disk !== undefined && !found.is_blank;
     digested.push(isRead ? { ...found, digest: await digestOf(disk, found.bytes, signal) } : found);
   }
-  if (fingerprintOf(await inspectCandidate(disks)) !== fingerprintOf(inspected))
-    throw new AgentError('refused', 'a disk changed while Kemari read it');
+  const current = await inspectCandidate(disks);
+  const changed = inspected.find(
+    (disk, index) => fingerprintOf([disk]) !== fingerprintOf(current.slice(index, index + 1)),
+  );
+  if (changed) {
+    const remedy = 'stop the program that writes to it';
+    throw new AgentError('refused', `${changed.path} changed while Kemari read it: ${remedy}`);
+  }
   return digested;
 }
 

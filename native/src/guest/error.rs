@@ -77,9 +77,11 @@ pub enum GuestError {
         "this host lacks required CPU features: {0}; remove them from <cpu> or use another host"
     )]
     CpuFeatures(String),
-    /// The standby QEMU's fingerprint differs from the running guest's.
-    #[error("QEMU or the guest's boot files have changed since the guest started on this node")]
-    Replaced,
+    /// A further QEMU's fingerprint differs from the first one's in these properties.
+    #[error(
+        "QEMU or a boot file has changed since the instance on this node started ({0}); while the guest is protected, put the node in standby and back"
+    )]
+    Replaced(String),
     /// QEMU has exited.
     #[error("QEMU (pid {pid}) {how}")]
     Gone {

@@ -136,7 +136,7 @@ pub trait Ports {
 
 /// The outcome of [`Ports::adopt_definition`] for the connection `C`.
 pub enum Adoption<C> {
-    /// The transfer has started. The listener returns the connection again when it ends.
+    /// The transfer has started. When the transfer ends, the listener returns the connection again.
     Fetching,
     /// The next QEMU will have the definition.
     Restart(C),

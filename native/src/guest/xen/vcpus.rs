@@ -59,7 +59,7 @@ pub(super) struct Vcpus {
     takes_requests: bool,
     /// When the guest was first seen to use PV interfaces.
     paravirtual_since: Option<Instant>,
-    /// The time of a request that the guest has not followed yet.
+    /// When the engine asked the guest through xenstore to suspend itself, until the guest has done so.
     requested_at: Option<Instant>,
     /// The size of the domain in pages.
     pages: usize,
@@ -109,7 +109,7 @@ impl Vcpus {
         self.ending = Some(Ending::Reboot);
     }
 
-    /// The size of the domain in pages, if the guest does not move its ordinary RAM.
+    /// The size of the domain in pages, or `None` if the guest may return or replace frames of its RAM, as PV drivers do.
     pub(super) fn stable_size(&self) -> Option<usize> {
         (self.kind == Kind::Plain).then_some(self.pages)
     }

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Fingerprint;
+use super::{Fingerprint, different};
 
 /// Options that configure a back end or the QEMU process. The fingerprint has separate digests of the boot files.
 const HOST_OPTIONS: [&str; 17] = [
@@ -56,6 +56,15 @@ impl Fingerprint {
     /// the other direction too.
     pub fn is_same_build(&self, other: &Self) -> bool {
         self.values == other.values && self.sets_without_drives() == other.sets_without_drives()
+    }
+
+    /// Names the properties that differ between two QEMUs of one node, for an error message.
+    pub fn changes_from(&self, other: &Self) -> String {
+        let sets = (self.sets_without_drives(), other.sets_without_drives());
+        let mut names = different(&self.values, &other.values);
+        names.extend(different(&sets.0, &sets.1));
+        names.extend(different(&self.extended, &other.extended));
+        names.join(", ")
     }
 
     /// Omits the digests of the drives, which reflect the size and the medium at QEMU's start. The arguments cover the drives.

@@ -109,7 +109,7 @@ impl Guest {
             let mut guest = Self::start_on(ram, LOG, &spec, &platform, purpose, Some(disks), wake)?;
             let found = guest.fingerprint(&spec)?;
             if !found.is_same_build(&wanted) || found.extended != wanted.extended {
-                return Err(GuestError::Replaced);
+                return Err(GuestError::Replaced(found.changes_from(&wanted)));
             }
             guest.console_input.set_muted(true);
             guest.track()?;

@@ -59,7 +59,7 @@ impl Guest {
                 )));
             }
             if !found.is_same_build(&wanted) {
-                return Err(GuestError::Replaced);
+                return Err(GuestError::Replaced(found.changes_from(&wanted)));
             }
             if let Some(bytes) = replica_bytes {
                 next.disks.reserve(change.index, bytes, &cancelled)?;

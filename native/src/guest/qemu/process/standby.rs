@@ -45,7 +45,7 @@ impl Guest {
             let guest = Self::start_on(ram_file, log, &spec, &platform, Use::Standby, None, wake)?;
             let found = guest.fingerprint(&spec)?;
             if !found.is_same_build(&wanted) || found.extended != wanted.extended {
-                return Err(GuestError::Replaced);
+                return Err(GuestError::Replaced(found.changes_from(&wanted)));
             }
             let buffers = allocate().map_err(call("allocating the replica's buffers"))?;
             Ok((guest, buffers))
