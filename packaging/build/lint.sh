@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs all static checks for TypeScript, Rust and shell, then lists those that failed.
+# Runs all static checks for TypeScript, Rust, shell and the dependencies, then lists those that failed.
 # usage: lint.sh [--only CHECK | --skip CHECK]
 set -uo pipefail
 cd "$(dirname "$0")/../.." || exit 1
@@ -26,6 +26,8 @@ check() {
   "$@" || failed+=("$name")
 }
 
+# Exit code 77 means that the check was skipped.
+dependencies() { bash packaging/build/dependencies.sh "$1" || (($? == 77)); }
 in_native() { (cd native && "$@"); }
 in_fuzz() { (cd native/fuzz && "$@"); }
 
@@ -52,6 +54,9 @@ check clippy in_native cargo clippy --locked --workspace --all-targets -- -D war
 # Reuse the engine's compiled dependencies. The libFuzzer binaries are not linked.
 check clippy-fuzz in_fuzz cargo clippy --locked --all-targets --target-dir ../target -- -D warnings
 check shellcheck shell_check
+check cargo-deny dependencies policy
+check crate-advisories dependencies crate-advisories
+check npm-advisories dependencies npm-advisories
 
 if [[ -n $only$skip && " ${names[*]} " != *" $only$skip "* ]]; then
   echo "unknown check \"$only$skip\"; choose from: ${names[*]}" >&2

@@ -12,6 +12,15 @@ test('each lint tool is one check, and one that fails is named', () => {
   });
 });
 
+test('a lint tool that cannot run is skipped, not passed', () => {
+  expect(countLint('== tsc\n== npm-advisories\nskipped: no database\nlint passed\n', true)).toEqual({
+    passed: 1,
+    failed: 0,
+    failures: [],
+    skips: [{ file: '', test: 'npm-advisories', reason: 'no database' }],
+  });
+});
+
 const cargoOutput = [
   '     Running unittests src/lib.rs (target/debug/deps/kemari-1)',
   'running 14 tests',

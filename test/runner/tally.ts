@@ -82,7 +82,10 @@ function firstLine(text: string): string {
   return (lines.find((line) => line.trim() !== '') ?? 'no message').trim().slice(0, 240);
 }
 
-/** Each lint tool counts as one test. "== NAME" starts its output, and "lint failed: NAME..." lists the failures. */
+/**
+ * Each lint tool counts as one test. "== NAME" starts its output, and "lint failed: NAME..." lists the failures.
+ * A tool that cannot run prints "skipped: REASON".
+ */
 export function countLint(output: string, ok: boolean): Count {
   const tools = new Map(
     output
@@ -92,7 +95,11 @@ export function countLint(output: string, ok: boolean): Count {
   );
   const names = /^lint failed: (.+)$/m.exec(output)?.[1]?.split(' ') ?? [];
   const failures = names.map((name) => ({ file: '', test: name, error: firstLine(tools.get(name) ?? '') }));
-  return count(tools.size - names.length, names.length, ok, failures);
+  const skips = [...tools].flatMap(([test, text]) => {
+    const reason = /^skipped: (.+)$/m.exec(text)?.[1];
+    return reason === undefined || names.includes(test) ? [] : [{ file: '', test, reason }];
+  });
+  return count(tools.size - names.length - skips.length, names.length, ok, failures, skips);
 }
 
 /** Adds up the summary lines of all test binaries. Cargo lists crashed binaries at the end. */
