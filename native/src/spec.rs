@@ -30,7 +30,9 @@ pub use self::disk_source::{
 };
 pub use self::drives::{DISK_MAX_BYTES, Drive, DriveAction, DriveChange};
 pub use self::hardware::{Device, MachineOption, OptionName, Properties, Virtio};
-pub use self::host_tuning::{HostTuning, Scheduler, SchedulerPolicy, ThreadTuning};
+pub use self::host_tuning::{
+    HostTuning, NumaMode, NumaTuning, Scheduler, SchedulerPolicy, ThreadTuning,
+};
 pub use self::io_limits::{IoBurst, IoDirection, IoLimits, IoRate, IoUnit};
 pub use self::port::{
     Filter, FilterName, Macvtap, MacvtapMode, OpenVswitch, PortSettings, RateLimit, Vlan,

@@ -4,6 +4,7 @@ import { port } from '../domain/port.js';
 import {
   CRASH_ACTIONS,
   NIC_MODELS,
+  NUMA_MODES,
   SCHEDULERS,
   TPM_MODELS,
   TSC_MODES,
@@ -120,6 +121,7 @@ export const machineSpec = v.strictObject({
       emulator: threadTuning,
       cpu_shares: v.optional(v.number()),
       locks_memory: v.boolean(),
+      numa: v.optional(v.strictObject({ mode: v.picklist(NUMA_MODES), nodes: v.array(v.number()) })),
     }),
   ),
 });

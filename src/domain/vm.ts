@@ -8,6 +8,7 @@ export const WATCHDOG_ACTIONS = ['reset', 'shutdown', 'poweroff', 'pause', 'inje
 export const CRASH_ACTIONS = ['destroy', 'restart', 'preserve'] as const;
 export const IO_DIRECTIONS = ['total', 'read', 'write'] as const;
 export const IO_UNITS = ['bytes', 'iops'] as const;
+export const NUMA_MODES = ['strict', 'preferred', 'interleave'] as const;
 export const SCHEDULERS = ['batch', 'idle', 'fifo', 'rr'] as const;
 
 /** The virtual machine that a domain XML defines. `check-config --json` prints it, so field names are public. */
@@ -86,6 +87,8 @@ export interface HostTuning {
   /** The weight of the VM's systemd scope. */
   readonly cpu_shares?: number;
   readonly locks_memory: boolean;
+  /** The host's NUMA nodes that hold guest RAM. */
+  readonly numa?: { readonly mode: (typeof NUMA_MODES)[number]; readonly nodes: number[] };
 }
 
 export interface ThreadTuning {

@@ -33,6 +33,21 @@ test('pins, schedulers, shares and locked memory are read, and cpuset is the def
 });
 
 test.for([
+  ['', 'strict'],
+  ["mode='restrictive' placement='static'", 'strict'],
+  ["mode='preferred'", 'preferred'],
+  ["mode='interleave'", 'interleave'],
+] as const)('<numatune> with "%s" has the mode %s', ([attributes, mode]) => {
+  const xml = tuned(`<numatune><memory ${attributes} nodeset='0-2,^1'/></numatune>`);
+  expect(readDomain(xml, FILE).host_tuning?.numa).toEqual({ mode, nodes: [0, 2] });
+  expect(noticesOf(xml)).toEqual(noticesOf(tuned('<cputune/>')));
+});
+
+test.for([
+  ["<numatune><memory nodeset='x'/></numatune>", 'invalid-tuning'],
+  ["<numatune><memory mode='near' nodeset='0'/></numatune>", 'invalid-tuning'],
+  ["<numatune><memory mode='strict' placement='auto'/></numatune>", 'host-tuning'],
+  ["<numatune><memnode cellid='0' mode='strict' nodeset='0'/></numatune>", 'host-tuning'],
   ["<cputune><vcpupin vcpu='0' cpuset='x'/></cputune>", 'invalid-tuning'],
   ["<cputune><vcpusched vcpus='0' scheduler='rr'/></cputune>", 'invalid-tuning'],
   ['<cputune><shares>many</shares></cputune>', 'invalid-tuning'],

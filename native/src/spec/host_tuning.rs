@@ -1,4 +1,5 @@
-//! Host settings from `<cputune>` and `<memoryBacking>`. The guest does not see them, so they may differ between the nodes.
+//! Host settings from `<cputune>`, `<numatune>` and `<memoryBacking>`. The guest does not see them, so they may differ
+//! between the nodes.
 
 use serde::Deserialize;
 
@@ -14,6 +15,30 @@ pub struct HostTuning {
     pub cpu_shares: Option<u32>,
     /// Whether guest RAM is kept out of swap on the primary too.
     pub locks_memory: bool,
+    /// Where guest RAM is allocated.
+    pub numa: Option<NumaTuning>,
+}
+
+/// The placement of guest RAM on the host's NUMA nodes.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct NumaTuning {
+    /// How the kernel chooses among `nodes`.
+    pub mode: NumaMode,
+    /// The numbers of the NUMA nodes.
+    pub nodes: Vec<u16>,
+}
+
+/// libvirt's names of the memory policies in mbind(2).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum NumaMode {
+    /// `MPOL_BIND`.
+    Strict,
+    /// `MPOL_PREFERRED`.
+    Preferred,
+    /// `MPOL_INTERLEAVE`.
+    Interleave,
 }
 
 /// The tuning of one thread.

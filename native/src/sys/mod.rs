@@ -13,6 +13,7 @@ pub mod link_events;
 mod macvtap;
 pub mod memory;
 pub mod memory_lock;
+pub mod memory_policy;
 pub mod namespace;
 #[cfg(test)]
 pub mod page_cache;

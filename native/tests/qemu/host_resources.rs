@@ -1,4 +1,4 @@
-//! The guest's use of the host: CPU placement, locked memory, RAM across a cold start, and the rate of the sync link.
+//! The guest's use of the host: CPU and NUMA placement, locked memory, RAM across a cold start, and the rate of the sync link.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -7,7 +7,8 @@ use std::time::Instant;
 use crate::common::client::{Traffic, guest_command};
 use crate::common::engine::{Engine, proxied_spec, spec};
 use crate::common::proxy::Proxy;
-use crate::common::{eventually, in_guest_lab};
+use crate::common::{eventually, in_guest_lab, in_lab};
+use crate::kvm::firmware;
 use serde_json::json;
 
 /// The allowed CPUs and the scheduling policy of each thread of a process.
@@ -53,6 +54,31 @@ fn host_tuning_applies_on_both_nodes_and_an_absent_cpu_only_warns() {
             let kib: u64 = line.split_whitespace().nth(1)?.parse().ok()?;
             (kib >= 100 << 10).then_some(())
         });
+    });
+}
+
+#[test]
+fn numa_policy_applies_in_both_roles_and_an_absent_node_only_warns() {
+    in_lab(|lab| {
+        for (node, numa_node, policy, warnings) in
+            [(1, 0, " bind:0 ", 0), (2, 1023, " default ", 1)]
+        {
+            let mut spec = firmware::spec(lab, node);
+            let numa = json!({"mode": "strict", "nodes": [numa_node]});
+            spec["machine"]["host_tuning"] =
+                json!({"vcpus": [], "emulator": {}, "locks_memory": false, "numa": numa});
+            let engine = Engine::start(&spec);
+            let assert_policy = || {
+                let maps = fs::read_to_string(format!("/proc/{}/numa_maps", engine.qemu_pid()));
+                let maps = maps.expect("a kernel with NUMA");
+                let ram = maps.lines().find(|line| line.contains("kemari-ram"));
+                assert!(ram.is_some_and(|line| line.contains(policy)), "{ram:?}");
+            };
+            assert_policy();
+            engine.promote("cold", 1).expect("cold");
+            assert_policy();
+            assert_eq!(engine.log_count("failed to apply <numatune>"), warnings);
+        }
     });
 }
 

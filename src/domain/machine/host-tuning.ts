@@ -1,7 +1,7 @@
-// Reads <cputune>, <vcpu cpuset> and <memoryBacking>. A value that cannot be applied gives a notice and no refusal,
-// because earlier releases ignored these elements.
+// Reads <cputune>, <vcpu cpuset>, <numatune> and <memoryBacking>. A value that cannot be applied gives a notice and no
+// refusal, because earlier releases ignored these elements.
 import type { ElementReader } from '../element-reader.js';
-import { SCHEDULERS, type HostTuning, type ThreadTuning } from '../vm.js';
+import { NUMA_MODES, SCHEDULERS, type HostTuning, type ThreadTuning } from '../vm.js';
 
 /** The size of the kernel's default CPU mask. */
 const CPUS_MAX = 1024;
@@ -44,6 +44,20 @@ function readShares(element: ElementReader | undefined): number | undefined {
   return undefined;
 }
 
+function readNuma(memory: ElementReader): HostTuning['numa'] {
+  // Automatic placement needs numad.
+  if (memory.attribute('placement') === 'auto' || memory.attribute('nodeset') === undefined) {
+    memory.omit('host-tuning', ['placement']);
+    return undefined;
+  }
+  // libvirt enforces the mode restrictive with a cgroup instead of a memory policy.
+  const given = memory.attribute('mode') ?? 'strict';
+  const mode = given === 'restrictive' ? 'strict' : NUMA_MODES.find((one) => one === given);
+  if (!mode) memory.adapt('invalid-tuning', ['mode']);
+  const nodes = readList(memory, 'nodeset');
+  return mode && nodes && { mode, nodes };
+}
+
 function thread(cpus: ThreadTuning['cpus'], scheduler: ThreadTuning['scheduler']): ThreadTuning {
   return { ...(cpus && { cpus }), ...(scheduler && { scheduler }) };
 }
@@ -69,7 +83,14 @@ export function readHostTuning(domain: ElementReader, vcpuCount: number): HostTu
   const emulator = thread(emulatorPin ?? everyThread, all('emulatorsched').map(readScheduler)[0]);
   const [cpu_shares] = all('shares').map(readShares);
   const locks_memory = domain.children('memoryBacking').flatMap((one) => one.children('locked')).length > 0;
+  const [numa] = domain.children('numatune').flatMap((one) => one.children('memory').map(readNuma));
   const isUsed = [emulator, ...vcpus].some((one) => Object.keys(one).length > 0);
-  if (!isUsed && cpu_shares === undefined && !locks_memory) return undefined;
-  return { vcpus, emulator, ...(cpu_shares !== undefined && { cpu_shares }), locks_memory };
+  if (!isUsed && cpu_shares === undefined && !locks_memory && !numa) return undefined;
+  return {
+    vcpus,
+    emulator,
+    ...(cpu_shares !== undefined && { cpu_shares }),
+    locks_memory,
+    ...(numa && { numa }),
+  };
 }

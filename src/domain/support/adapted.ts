@@ -3,17 +3,17 @@ import type { AdaptedRow } from './row.js';
 /** Settings that Kemari changes or ignores. Each gives a notice. */
 export const ADAPTED = {
   'host-tuning': {
-    xml: "`<vcpu placement='auto'>`",
-    paths: `cputune/* cputune/*/* numatune memtune blkiotune resource perf iothreads iothreadids defaultiothread throttlegroups
+    xml: "`placement='auto'` in `<vcpu>` or `<numatune>`",
+    paths: `cputune/* cputune/*/* numatune/* numatune/memory/* memtune blkiotune resource perf iothreads iothreadids defaultiothread throttlegroups
       features/{hap,ioapic,msrs,tcg,async-teardown} features/kvm/{hint-dedicated,dirty-ring}
       devices/{controller,rng,video,input}/driver devices/interface/driver/* devices/controller/{@vectors,@ports,target,pcihole64} devices/controller/target/*
       devices/interface/{tune,coalesce,backend,@trustGuestRxFilters} devices/interface/source/@macTableManager`,
     effect: 'ignored: Kemari does not apply this host tuning',
   },
   'invalid-tuning': {
-    xml: 'An invalid CPU list, scheduler or share in `<cputune>`',
+    xml: 'An invalid CPU list, scheduler or share in `<cputune>`, or node list or mode in `<numatune>`',
     effect:
-      "ignored: the value is invalid; write CPU lists like '1-4,^3', and give fifo and rr a priority from 1 to 99",
+      "ignored: the value is invalid; write lists like '1-4,^3', use a mode that libvirt knows, and give fifo and rr a priority from 1 to 99",
   },
   'rate-limit': {
     paths: 'devices/disk/{iotune,throttlefilters}',
@@ -316,7 +316,7 @@ export const ADAPTED = {
       "nothing listens, because Debian's QEMU for Xen cannot check a VNC password; use kemari console, or remove passwd to let any local user connect",
   },
   'xen-setting': {
-    xml: 'In a Xen domain, `<viridian>`, `<hyperv>`, `<hap>`, CPU pinning, `<memoryBacking>`, other TSC modes, and no `<acpi/>`',
+    xml: 'In a Xen domain, `<viridian>`, `<hyperv>`, `<hap>`, CPU pinning, `<numatune>`, `<memoryBacking>`, other TSC modes, and no `<acpi/>`',
     effect: 'ignored: Kemari does not apply this setting to a Xen domain',
   },
   'no-effect': {

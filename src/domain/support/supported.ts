@@ -20,7 +20,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
     details: '1 to 64 online vCPUs. With `current`, up to 255 possible vCPUs. There is no hotplug.',
   },
   {
-    xml: '`<cputune>`, `<vcpu cpuset>`, `<memoryBacking><locked>`',
+    xml: '`<cputune>`, `<vcpu cpuset>`, `<numatune><memory>`, `<memoryBacking><locked>`',
     details:
       '`vcpupin`, `emulatorpin`, `vcpusched`, `emulatorsched` and `shares`. See [Host tuning](sizing.md#host-tuning).',
   },

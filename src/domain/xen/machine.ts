@@ -77,7 +77,7 @@ export function readXenFeatures(domain: ElementReader): void {
   features?.child('apic')?.skipRest();
   omitAll(features, 'viridian hyperv hap', 'xen-setting');
   omitAll(features, 'xen', 'no-effect');
-  omitAll(domain, 'cputune memoryBacking', 'xen-setting');
+  omitAll(domain, 'cputune numatune memoryBacking', 'xen-setting');
   omitAll(domain, 'sysinfo pm', 'no-effect');
   for (const name of ['qemu:commandline', 'xen:commandline'])
     for (const one of domain.children(name)) {

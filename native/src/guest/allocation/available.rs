@@ -5,6 +5,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+/// The fraction (1/N) of a NUMA node that is left for the kernel's reserves and for caches that it cannot drop.
+const NODE_RESERVE_SHARE: u64 = 32;
+
 /// The tightest limit on this process's memory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Available {
@@ -24,6 +27,18 @@ pub(super) fn read(root: &Path) -> Option<Available> {
     let membership = text(&root.join("proc/self/cgroup"));
     let cgroups = (membership.lines()).flat_map(|line| cgroup_limits(root, line, swap));
     host.into_iter().chain(cgroups).min_by_key(|one| one.bytes)
+}
+
+/// The memory that the NUMA `nodes` can provide. A node reports no `MemAvailable`.
+pub(super) fn on_nodes(root: &Path, nodes: &[u16]) -> u64 {
+    let kib = nodes.iter().map(|node| {
+        let meminfo = text(&root.join(format!("sys/devices/system/node/node{node}/meminfo")));
+        let meminfo = meminfo.replace(&format!("Node {node} "), "");
+        let value = |name| field(&meminfo, name).unwrap_or(0);
+        let unused = value("MemFree:") + value("Active(file):") + value("Inactive(file):");
+        unused.saturating_sub(value("MemTotal:") / NODE_RESERVE_SHARE)
+    });
+    kib.sum::<u64>() << 10
 }
 
 /// ZFS shrinks its cache on demand, but `MemAvailable` does not include it.

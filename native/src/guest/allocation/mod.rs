@@ -4,6 +4,7 @@
 //! killer instead. The new pages count for no process, so the victim would be the largest running guest.
 
 mod available;
+mod numa;
 pub(super) mod ram_lock;
 #[cfg(test)]
 mod tests;
@@ -14,8 +15,10 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
+use crate::spec::{NumaTuning, Spec};
 use crate::sys::memory::MemoryFile;
 use available::Available;
+use numa::Placement;
 
 /// The available memory is checked again after each step, because other instances may be starting too.
 const STEP_BYTES: usize = 64 << 20;
@@ -79,12 +82,12 @@ pub enum AllocationError {
     },
 }
 
-/// Creates a memory file and allocates all its pages. All engines of a host share the parent of `runtime_dir`.
+/// Creates a memory file and allocates all its pages, on the NUMA nodes that `spec` names.
 pub(super) fn allocate(
     name: &str,
     bytes: usize,
     purpose: Use,
-    runtime_dir: &Path,
+    spec: &Spec,
 ) -> Result<MemoryFile, AllocationError> {
     let _victim = matches!(purpose, Use::Replica | Use::ColdStart).then(OomVictim::volunteer);
     let spare = match purpose {
@@ -96,8 +99,10 @@ pub(super) fn allocate(
         Use::ColdStart | Use::Standby => 0,
     };
     let available = || (purpose != Use::ColdStart).then(|| available::read(Path::new("/")))?;
-    let shared_dir = runtime_dir.parent().unwrap_or(runtime_dir);
-    allocate_within(name, bytes, spare, shared_dir, available)
+    // All engines of a host share this directory.
+    let shared_dir = spec.runtime_dir.parent().unwrap_or(&spec.runtime_dir);
+    let numa = spec.machine.host_tuning.numa.as_ref();
+    allocate_within(name, bytes, spare, numa, shared_dir, available)
 }
 
 /// Fails as soon as the unallocated rest and `spare` exceed the `available` memory.
@@ -105,12 +110,14 @@ fn allocate_within(
     name: &str,
     bytes: usize,
     spare: u64,
+    numa: Option<&NumaTuning>,
     shared_dir: &Path,
     mut available: impl FnMut() -> Option<Available>,
 ) -> Result<MemoryFile, AllocationError> {
     let mib = bytes >> 20;
     let refused = |source| AllocationError::Refused { mib, source };
     let file = MemoryFile::create(name, bytes).map_err(refused)?;
+    let mut placement = numa.map(|numa| Placement::apply(&file, numa));
     for done in (0..bytes).step_by(STEP_BYTES) {
         let needed = (bytes - done) as u64 + spare;
         let mut shortage = || available().filter(|found| found.bytes < needed);
@@ -121,6 +128,9 @@ fn allocate_within(
                 drop(file);
                 return Err(shortage_error(found, needed, done as u64));
             }
+        }
+        if let Some(placement) = &mut placement {
+            placement.check(|nodes| available::on_nodes(Path::new("/"), nodes));
         }
         let step = STEP_BYTES.min(bytes - done);
         file.reserve_range(done, step).map_err(refused)?;

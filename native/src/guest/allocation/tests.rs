@@ -5,15 +5,19 @@ use super::*;
 const MIB: u64 = 1 << 20;
 const MEMINFO: (&str, &str) = ("proc/meminfo", "MemAvailable:  4000 kB\nSwapFree:  0 kB\n");
 
-/// Reads the limits from a file system that has only these files.
-fn limits(files: &[(&str, &str)]) -> Option<(u64, Option<PathBuf>)> {
+/// Creates a file system that has only these files.
+fn root_with(files: &[(&str, &str)]) -> tempfile::TempDir {
     let root = tempfile::tempdir().expect("a folder");
     for (name, text) in files {
         let path = root.path().join(name);
         fs::create_dir_all(path.parent().expect("a parent")).expect("mkdir");
         fs::write(path, text).expect("write");
     }
-    available::read(root.path()).map(|found| (found.bytes, found.cgroup))
+    root
+}
+
+fn limits(files: &[(&str, &str)]) -> Option<(u64, Option<PathBuf>)> {
+    available::read(root_with(files).path()).map(|found| (found.bytes, found.cgroup))
 }
 
 /// Allocates 128 MiB with 8 MiB to spare. Each check sees the next value, and the last value repeats.
@@ -21,12 +25,20 @@ fn allocate_with(available_mib: &[u64]) -> Result<MemoryFile, AllocationError> {
     let folder = tempfile::tempdir().expect("a folder");
     let last = available_mib.last().expect("a value");
     let mut values = available_mib.iter().chain(std::iter::repeat(last));
-    allocate_within("test", 2 * STEP_BYTES, 8 * MIB, folder.path(), || {
+    allocate_within("test", 2 * STEP_BYTES, 8 * MIB, None, folder.path(), || {
         values.next().map(|mib| Available {
             bytes: mib * MIB,
             cgroup: None,
         })
     })
+}
+
+#[test]
+fn numa_node_provides_its_free_memory_and_its_page_cache() {
+    let meminfo = "Node 1 MemTotal:  3200 kB\nNode 1 MemFree:  500 kB\nNode 1 Active(anon):  900 kB\n\
+        Node 1 Active(file):  30 kB\nNode 1 Inactive(file):  4 kB\n";
+    let root = root_with(&[("sys/devices/system/node/node1/meminfo", meminfo)]);
+    assert_eq!(available::on_nodes(root.path(), &[1, 2]), 434 << 10);
 }
 
 #[test]

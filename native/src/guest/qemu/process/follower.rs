@@ -105,7 +105,7 @@ impl Guest {
         let (platform, wake) = (self.drives.platform.clone(), self.drives.wake.clone());
         let (bytes, purpose) = (self.ram_file.bytes(), Use::Follower);
         let starting = StandbyQemu::start(wake.clone(), move || {
-            let ram = allocation::allocate("kemari-follower", bytes, purpose, &spec.runtime_dir)?;
+            let ram = allocation::allocate("kemari-follower", bytes, purpose, &spec)?;
             let mut guest = Self::start_on(ram, LOG, &spec, &platform, purpose, Some(disks), wake)?;
             let found = guest.fingerprint(&spec)?;
             if !found.is_same_build(&wanted) || found.extended != wanted.extended {

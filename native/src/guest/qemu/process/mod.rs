@@ -118,7 +118,7 @@ impl Guest {
             Start::Incoming => Use::Replica,
         };
         // Allocate now, so that a promotion cannot fail for lack of memory.
-        let ram_file = allocation::allocate("kemari-ram", bytes, purpose, &spec.runtime_dir)?;
+        let ram_file = allocation::allocate("kemari-ram", bytes, purpose, spec)?;
         Self::start_on(ram_file, LOGS[0], spec, platform, purpose, None, wake)
     }
 
@@ -165,13 +165,8 @@ impl Guest {
             Kind::Compare if borrowed.is_some() => None,
             // Reserve the reference copy before the guest runs, too.
             Kind::Compare => {
-                let copy = allocation::allocate(
-                    "kemari-copy",
-                    ram_file.bytes(),
-                    purpose,
-                    &spec.runtime_dir,
-                )
-                .map_err(GuestError::Copy)?;
+                let copy = allocation::allocate("kemari-copy", ram_file.bytes(), purpose, spec)
+                    .map_err(GuestError::Copy)?;
                 let compare = Compare::with_copy(&ram_file, &copy);
                 Some(Tracker::Compare(
                     compare.map_err(call("mapping guest RAM"))?,
