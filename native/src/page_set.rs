@@ -78,6 +78,16 @@ impl PageSet {
         }
     }
 
+    /// Removes the pages that `other` lacks.
+    pub fn intersect_with(&mut self, other: &Self) {
+        for index in 0..self.summary.len() {
+            for bit in ones(self.summary[index]) {
+                let word = index * WORD_BITS + bit;
+                self.set(word, self.words[word] & other.words[word]);
+            }
+        }
+    }
+
     /// Empties the set.
     pub fn clear(&mut self) {
         for (index, summary) in self.summary.iter_mut().enumerate() {
@@ -226,6 +236,8 @@ mod tests {
             model.extend(100..200);
             prop_assert_eq!(both.runs().flatten().collect::<Vec<_>>(), model.iter().copied().collect::<Vec<_>>());
             prop_assert_eq!(both.count(), model.len());
+            both.intersect_with(&set);
+            prop_assert_eq!((both.words(), both.count()), (set.words(), set.count()));
             both.clear();
             prop_assert_eq!((both.count(), both.next_run(0, 1)), (0, None));
         }

@@ -144,13 +144,13 @@ pub fn engine(
 }
 
 /// Checks that the host can track dirty pages, and selects the method.
-fn choose_tracker(spec: &Spec) -> Result<choice::Choice, EngineError> {
+fn choose_tracker(spec: &Spec, accel: Accel) -> Result<choice::Choice, EngineError> {
     if let Some(host) = &spec.xen {
         xen::check_host(host).map_err(EngineError::Xen)?;
         let (kind, reason) = (Kind::LogDirty, None);
         return Ok(choice::Choice { kind, reason });
     }
-    let tracker = choice::choose(spec.machine.tracker).map_err(EngineError::Kernel)?;
+    let tracker = choice::choose(spec.machine.tracker, accel).map_err(EngineError::Kernel)?;
     if let Some(reason) = &tracker.reason {
         tracing::warn!(
             "dirty tracking compares all guest RAM at every checkpoint, which is slow and doubles memory use: {reason}"
@@ -167,11 +167,11 @@ fn run_with<G: HostedVm>(
     accepted_generations: std::ops::RangeInclusive<u64>,
     set_log_level: SetLogLevel,
 ) -> Result<(), EngineError> {
-    let tracker = choose_tracker(&spec)?;
     let accel = accel::choose(spec.machine.accel).map_err(EngineError::Accel)?;
     if let Some(reason) = &accel.reason {
         tracing::warn!("using software emulation (TCG): {reason}");
     }
+    let tracker = choose_tracker(&spec, accel.accel)?;
     check_transport(&spec.transport, &spec.resource)?;
     let id = Uuid::new_v4();
     let wake = Wake::new().map_err(EngineError::Setup)?;
@@ -368,6 +368,7 @@ pub fn first_status(spec: &Spec, id: Uuid, platform: &Platform, qemu_pid: u32) -
         tracker: match tracker.kind {
             Kind::PageTables => (Tracker::PagemapScan, tracker.reason.clone()),
             Kind::Userfaultfd => (Tracker::Userfaultfd, tracker.reason.clone()),
+            Kind::KvmLog => (Tracker::KvmLog, tracker.reason.clone()),
             Kind::Compare => (Tracker::Compare, tracker.reason.clone()),
             Kind::LogDirty => (Tracker::LogDirty, None),
         },

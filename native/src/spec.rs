@@ -353,6 +353,8 @@ pub enum TrackerPreference {
     PagemapScan,
     /// Require synchronous userfaultfd write protection, and do not use `PAGEMAP_SCAN`.
     Userfaultfd,
+    /// Require KVM's dirty log, and userfaultfd minor faults for QEMU's own writes.
+    KvmLog,
     /// Compare all RAM. This is slow but works on any kernel.
     Compare,
 }

@@ -32,7 +32,7 @@ export const machineSpec = v.strictObject({
   rtc_timezone: v.optional(v.string()),
   accel: v.picklist(['auto', 'kvm', 'tcg', 'xen']),
   xen: v.optional(v.strictObject({ pv_devices: v.boolean(), tsc_mode: v.picklist(TSC_MODES) })),
-  tracker: v.picklist(['auto', 'pagemap-scan', 'userfaultfd', 'compare']),
+  tracker: v.picklist(['auto', 'pagemap-scan', 'userfaultfd', 'kvm-log', 'compare']),
   memory_mib: v.number(),
   vcpus: v.number(),
   max_vcpus: v.optional(v.number()),

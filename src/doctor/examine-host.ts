@@ -102,7 +102,10 @@ function examineTracker({ trackers, kernel }: HostEvidence): Result {
   const [major = 0, minor = 0] = kernel.split('.').map((part) => Number.parseInt(part, 10));
   return major > 6 || (major === 6 && minor >= 1)
     ? good(`Linux ${kernel} can track dirty pages`)
-    : note(`Linux ${kernel} may be unable to track dirty pages, which makes checkpoints slow`, remedy);
+    : note(
+        `Linux ${kernel} may be unable to track dirty pages, which makes checkpoints slow`,
+        `run kemari selftest; if it names the tracker compare, ${remedy}`,
+      );
 }
 
 function examineMemory({ available_mib, vms }: HostEvidence): Result[] {

@@ -106,7 +106,8 @@ async function testBinary(
   // The variable makes each guest require KVM; see native/tests/qemu/common/kvm.rs.
   const here = ['env', 'KEMARI_TEST_KVM=1', 'cargo', ...CARGO_TEST, ...target, '--'];
   const command = kernel === undefined ? here : cargoTestInHostVm(kernel, target);
-  const { ok, output } = await run([...command, ...args], 'native');
+  const tracker = `KEMARI_TEST_TRACKER=${suite.kvm.tracker ?? 'auto'}`;
+  const { ok, output } = await run(['env', tracker, ...command, ...args], 'native');
   return countCargo(output, ok);
 }
 

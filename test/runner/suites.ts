@@ -57,6 +57,8 @@ export interface Suite {
 interface KvmOptions {
   /** Always use the host VM, with this kernel. */
   readonly kernel?: HostKernel;
+  /** Replaces `tracker=auto` for the guests. */
+  readonly tracker?: 'kvm-log';
   /** Prefixes of QEMU tests that belong to other suites and also run in this one. */
   readonly repeats?: readonly string[];
   /** Other Rust tests that also run in this suite: Cargo's target selection and a name filter. */
@@ -163,10 +165,26 @@ export const LONG_SUITES: readonly Suite[] = [
   {
     name: 'kvm',
     description: 'Linux guests under KVM, in an emulated host VM if this machine has no KVM',
-    packages: [],
+    packages: ['ovmf'],
     images: ['guest-pc'],
     qemu: ['kvm_'],
     kvm: { repeats: modules('kvm') },
+  },
+  {
+    name: 'kvm-log',
+    description: 'The suite kvm with tracker=kvm-log',
+    packages: ['ovmf'],
+    images: ['guest-pc'],
+    qemu: [],
+    kvm: { tracker: 'kvm-log', repeats: ['kvm_', ...modules('kvm')] },
+  },
+  {
+    name: 'kvm-log-6.1',
+    description: "The suite kvm with tracker=kvm-log on Debian 12's own kernel, in the host VM",
+    packages: [],
+    images: ['guest-pc'],
+    qemu: [],
+    kvm: { kernel: 'debian-12', tracker: 'kvm-log', repeats: ['kvm_', ...modules('kvm')] },
   },
   {
     name: 'linux-6.1',

@@ -35,9 +35,10 @@ impl Floor {
     /// Starts the guest.
     pub fn begin(spec: &Path) -> Outcome<Self> {
         let spec = Spec::read(spec)?;
+        let accel = accel::choose(spec.machine.accel)?;
         let platform = Platform {
-            accel: accel::choose(spec.machine.accel)?,
-            tracker: choice::choose(spec.machine.tracker)?,
+            tracker: choice::choose(spec.machine.tracker, accel.accel)?,
+            accel,
             marks: Vec::new(),
             alive: Alive::default(),
         };

@@ -100,7 +100,7 @@ fn switch_to(id: u32) -> io::Result<()> {
 }
 
 /// Runs `action` with all signals blocked, so that a new thread receives none of QEMU's signals.
-fn with_signals_blocked<T>(action: impl FnOnce() -> T) -> T {
+pub(crate) fn with_signals_blocked<T>(action: impl FnOnce() -> T) -> T {
     let mut all = MaybeUninit::<libc::sigset_t>::zeroed();
     let mut before = MaybeUninit::<libc::sigset_t>::zeroed();
     // SAFETY: both sets are valid locals.

@@ -2,7 +2,7 @@
 
 use std::ffi::{c_int, c_ulong, c_void};
 
-use crate::{kvm, tap};
+use crate::{dirty_log, kvm, tap};
 
 /// The kernel uses only the low 32 bits of a request. QEMU passes an `int`, which arrives sign-extended (`kvm_vm_ioctl`,
 /// accel/kvm/kvm-all.c).
@@ -22,6 +22,10 @@ pub unsafe extern "C" fn ioctl(
     // SAFETY: the caller guarantees that `argument` is valid for `request`.
     match unsafe { tap::emulate_ioctl(descriptor, request, argument) } {
         Some(emulate_ioctl) => emulate_ioctl,
+        // SAFETY: as above.
+        None if dirty_log::is_enabled() => unsafe {
+            dirty_log::forward(descriptor, request, argument)
+        },
         // SAFETY: as above.
         None => unsafe { kvm::forward(descriptor, request, argument) },
     }

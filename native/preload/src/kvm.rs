@@ -9,10 +9,11 @@ mod vcpu_cache;
 
 use std::ffi::{c_int, c_void};
 
+pub(crate) use self::run::RUN;
 use crate::clock;
 
 /// `KVM_CHECK_EXTENSION` and `KVM_KVMCLOCK_CTRL` of linux/kvm.h.
-const CHECK_EXTENSION: u64 = kvm(0x03);
+pub(crate) const CHECK_EXTENSION: u64 = kvm(0x03);
 const KVMCLOCK_CTRL: u64 = kvm(0xad);
 /// `KVM_CAP_COALESCED_MMIO`. Without it, QEMU does not coalesce port I/O either.
 const COALESCED_MMIO: usize = 15;
@@ -27,12 +28,12 @@ const fn kvm(number: u8) -> u64 {
 }
 
 /// `_IOR(KVMIO, number, T)`.
-const fn kvm_reads<T>(number: u8) -> u64 {
+pub(crate) const fn kvm_reads<T>(number: u8) -> u64 {
     2 << 30 | (size_of::<T>() as u64) << 16 | kvm(number)
 }
 
 /// `_IOW(KVMIO, number, T)`.
-const fn kvm_writes<T>(number: u8) -> u64 {
+pub(crate) const fn kvm_writes<T>(number: u8) -> u64 {
     1 << 30 | (size_of::<T>() as u64) << 16 | kvm(number)
 }
 
@@ -59,13 +60,13 @@ pub(crate) unsafe fn forward(descriptor: c_int, request: u64, argument: *mut c_v
                 vcpu_cache::note(request == vcpu_cache::GET_REGS);
                 real(descriptor, request, argument)
             }
-            run::RUN => run::run(descriptor),
+            RUN => run::run(descriptor),
             _ => real(descriptor, request, argument),
         }
     }
 }
 
-unsafe fn real(descriptor: c_int, request: u64, argument: *mut c_void) -> c_int {
+pub(crate) unsafe fn real(descriptor: c_int, request: u64, argument: *mut c_void) -> c_int {
     // SAFETY: the caller guarantees valid arguments.
     let result = unsafe { libc::syscall(libc::SYS_ioctl, descriptor, request, argument) };
     c_int::try_from(result).unwrap_or(-1)

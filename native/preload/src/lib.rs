@@ -1,6 +1,7 @@
 //! An `LD_PRELOAD` library for the tasks that must run inside the QEMU process:
 //!
 //! - it opens two userfaultfds of QEMU's address space and passes them to the engine over an inherited socket;
+//! - it gives the engine access to KVM's dirty log: see [`dirty_log`];
 //! - it backs video memory with the engine's memory file: see [`video`];
 //! - it gives QEMU's monitor a low-latency packet socket: see [`qmp_socket`];
 //! - it presents the guest's network sockets as TAP devices: see [`tap`];
@@ -13,9 +14,11 @@
 
 mod clock;
 mod confine;
+mod dirty_log;
 mod ioctl;
 mod kvm;
 mod main_thread;
+mod mmap;
 mod qmp_socket;
 mod tap;
 mod trap;
@@ -28,6 +31,7 @@ const SOCKET_VARIABLE: &CStr = c"KEMARI_PRELOAD_SOCKET";
 const QMP_VARIABLE: &CStr = c"KEMARI_PRELOAD_ORDERS";
 const CLOCK_VARIABLE: &CStr = c"KEMARI_PRELOAD_CLOCK";
 const CONFINE_VARIABLE: &CStr = c"KEMARI_PRELOAD_CONFINE";
+const DIRTY_LOG_VARIABLE: &CStr = c"KEMARI_PRELOAD_DIRTY_LOG";
 const TAPS_VARIABLE: &CStr = c"KEMARI_PRELOAD_TAPS";
 const VIDEO_VARIABLE: &CStr = c"KEMARI_PRELOAD_VIDEO";
 
@@ -52,9 +56,14 @@ extern "C" fn init() {
     // SAFETY: a constructor runs before any other thread exists, so the environment cannot change meanwhile.
     unsafe { libc::unsetenv(c"LD_PRELOAD".as_ptr()) };
     take_text(VIDEO_VARIABLE, video::expect);
+    let dirty_log = take_text(DIRTY_LOG_VARIABLE, dirty_log::parse).flatten();
     // This starts a thread, so it must follow all changes to the environment.
     if let Some(confine) = confine {
         confine::init(confine);
+    }
+    // This thread must inherit the restrictions from the previous step.
+    if let Some(descriptors) = dirty_log {
+        dirty_log::init(descriptors);
     }
     if let Some(qmp_socket) = qmp_socket {
         qmp_socket::init(qmp_socket);

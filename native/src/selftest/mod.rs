@@ -106,9 +106,11 @@ fn disk_of(spec: &Spec) -> Option<&Path> {
 }
 
 fn select_platform(spec: &Spec, results: &mut Results) -> Outcome<Platform> {
+    let accel = accel::choose(spec.machine.accel).map_err(|why| Check::Start.failure(why))?;
+    let tracker = choice::choose(spec.machine.tracker, accel.accel);
     let platform = Platform {
-        accel: accel::choose(spec.machine.accel).map_err(|why| Check::Start.failure(why))?,
-        tracker: choice::choose(spec.machine.tracker).map_err(|why| Check::Tracker.failure(why))?,
+        accel,
+        tracker: tracker.map_err(|why| Check::Tracker.failure(why))?,
         marks: Vec::new(),
         alive: Alive::default(),
     };

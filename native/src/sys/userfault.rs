@@ -1,4 +1,4 @@
-//! Write protection of another process's memory with userfaultfd(2).
+//! Write protection and minor faults in another process's memory, with userfaultfd(2).
 //!
 //! Source: Linux `include/uapi/linux/userfaultfd.h`, Documentation/admin-guide/mm/userfaultfd.rst; `WP_ASYNC` since 6.7.
 
@@ -6,25 +6,29 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
 use linux_raw_sys::general::{
-    UFFD_API, UFFD_EVENT_PAGEFAULT, UFFD_FEATURE_WP_ASYNC, UFFD_FEATURE_WP_HUGETLBFS_SHMEM,
-    UFFD_FEATURE_WP_UNPOPULATED, UFFDIO_REGISTER_MODE_WP, uffd_msg, uffdio_api, uffdio_range,
-    uffdio_register, uffdio_writeprotect,
+    UFFD_API, UFFD_EVENT_PAGEFAULT, UFFD_FEATURE_MINOR_SHMEM, UFFD_FEATURE_WP_ASYNC,
+    UFFD_FEATURE_WP_HUGETLBFS_SHMEM, UFFD_FEATURE_WP_UNPOPULATED, UFFDIO_REGISTER_MODE_MINOR,
+    UFFDIO_REGISTER_MODE_MISSING, UFFDIO_REGISTER_MODE_WP, uffd_msg, uffdio_api, uffdio_continue,
+    uffdio_range, uffdio_register, uffdio_writeprotect,
 };
 use linux_raw_sys::ioctl::{
-    UFFDIO_API, UFFDIO_REGISTER, UFFDIO_UNREGISTER, UFFDIO_WAKE, UFFDIO_WRITEPROTECT,
+    UFFDIO_API, UFFDIO_CONTINUE, UFFDIO_REGISTER, UFFDIO_UNREGISTER, UFFDIO_WAKE,
+    UFFDIO_WRITEPROTECT,
 };
 use rustix::ioctl::{Opcode, Setter, Updater, ioctl};
 
 /// `linux-raw-sys` lacks this constant.
 const UFFDIO_WRITEPROTECT_MODE_WP: u64 = 1;
 
-/// What a write to a protected page does.
+/// Which accesses a registered range detects, and how.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
-    /// The kernel unprotects the page and the write proceeds. [`super::pagemap`] reports the page as dirty.
+    /// A write to a protected page unprotects it and proceeds. [`super::pagemap`] reports the page as dirty.
     Async,
-    /// The write blocks until the fault handler unprotects the page or wakes the thread.
+    /// A write to a protected page blocks until the fault handler unprotects the page or wakes the thread.
     Sync,
+    /// Any access to shared memory without a page table entry blocks until the fault handler maps the page.
+    Minor,
 }
 
 /// A userfaultfd of some process's address space (not necessarily ours).
@@ -33,6 +37,7 @@ pub enum Mode {
 #[derive(Debug)]
 pub struct Userfault {
     descriptor: OwnedFd,
+    mode: Mode,
 }
 
 impl Userfault {
@@ -56,11 +61,15 @@ impl Userfault {
     /// `EINVAL` if the kernel lacks one of them ([`Mode::Async`] needs Linux 6.7).
     pub fn negotiate(descriptor: OwnedFd, mode: Mode) -> io::Result<Self> {
         // Shared memory needs no `WP_UNPOPULATED`, which Linux 6.1 lacks. `PAGEMAP_SCAN` requires it.
-        let features = UFFD_FEATURE_WP_HUGETLBFS_SHMEM
-            | match mode {
-                Mode::Async => UFFD_FEATURE_WP_ASYNC | UFFD_FEATURE_WP_UNPOPULATED,
-                Mode::Sync => 0,
-            };
+        let features = match mode {
+            Mode::Async => {
+                UFFD_FEATURE_WP_HUGETLBFS_SHMEM
+                    | UFFD_FEATURE_WP_ASYNC
+                    | UFFD_FEATURE_WP_UNPOPULATED
+            }
+            Mode::Sync => UFFD_FEATURE_WP_HUGETLBFS_SHMEM,
+            Mode::Minor => UFFD_FEATURE_MINOR_SHMEM,
+        };
         let mut api = uffdio_api {
             api: UFFD_API.into(),
             features: features.into(),
@@ -73,17 +82,22 @@ impl Userfault {
                 Updater::<UFFDIO_API, uffdio_api>::new(&mut api),
             )
         }?;
-        Ok(Self { descriptor })
+        Ok(Self { descriptor, mode })
     }
 
-    /// Registers `len` bytes from `start` for write protection; nothing is protected yet.
+    /// Registers `len` bytes from `start`. No page is protected or unmapped yet.
     ///
     /// # Errors
     /// `EBUSY` if another descriptor has a part of it, or whatever else `UFFDIO_REGISTER` reports.
     pub fn register(&self, start: u64, len: u64) -> io::Result<()> {
+        let mode = match self.mode {
+            Mode::Async | Mode::Sync => UFFDIO_REGISTER_MODE_WP,
+            // A hole in the file causes no minor fault. Without the second flag, the kernel would map it silently.
+            Mode::Minor => UFFDIO_REGISTER_MODE_MINOR | UFFDIO_REGISTER_MODE_MISSING,
+        };
         let mut register = uffdio_register {
             range: uffdio_range { start, len },
-            mode: UFFDIO_REGISTER_MODE_WP.into(),
+            mode: mode.into(),
             ioctls: 0,
         };
         // SAFETY: the argument is the kernel's structure for this opcode.
@@ -122,6 +136,33 @@ impl Userfault {
         self.write_protect(start, len, 0)
     }
 
+    /// Maps one page in [`Mode::Minor`], and wakes the threads blocked on it.
+    ///
+    /// # Errors
+    /// The error from `UFFDIO_CONTINUE`. It is `EFAULT` if the file has a hole there.
+    pub fn map(&self, start: u64, len: u64) -> io::Result<()> {
+        loop {
+            let mut map = uffdio_continue {
+                range: uffdio_range { start, len },
+                mode: 0,
+                mapped: 0,
+            };
+            // SAFETY: the argument is the kernel's structure for this opcode.
+            let result = unsafe {
+                ioctl(
+                    self.descriptor.as_fd(),
+                    Updater::<UFFDIO_CONTINUE, uffdio_continue>::new(&mut map),
+                )
+            };
+            match result {
+                Err(rustix::io::Errno::AGAIN | rustix::io::Errno::INTR) => {}
+                // Two threads have faulted on the page.
+                Err(rustix::io::Errno::EXIST) => return self.wake(start, len),
+                other => return Ok(other?),
+            }
+        }
+    }
+
     /// Wakes the threads blocked on a range so that they retry the access.
     ///
     /// # Errors
@@ -130,7 +171,7 @@ impl Userfault {
         self.set::<UFFDIO_WAKE>(start, len)
     }
 
-    /// Returns the address of the next unreported write fault, if any.
+    /// Returns the address of the next unreported fault, if any.
     ///
     /// # Errors
     /// If read(2) fails or the message is not a page fault.

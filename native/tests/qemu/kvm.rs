@@ -2,24 +2,26 @@
 
 mod checkpoints;
 mod clocks;
+mod dirty_log;
 pub mod firmware;
 mod interrupts;
+pub mod oracle;
+pub mod writer;
 
 use std::io::Write;
 use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use self::oracle::Oracle;
 use crate::common::engine::bare_spec;
-use crate::common::guest::{default_tracker, start, track};
-use crate::common::random::Random;
+use crate::common::guest::{default_tracker, start};
 use crate::common::{Lab, in_lab, skip};
 use kemari_engine::guest::accel::Accel;
 use kemari_engine::guest::dirty::choice::Kind;
 use kemari_engine::guest::qemu::Guest;
-use kemari_engine::guest::{AfterSave, Devices, Memory, RunControl};
-use kemari_engine::limits::{DEVICE_STATE_MAX_BYTES, PAGE_BYTES};
-use kemari_engine::page_set::PageSet;
+use kemari_engine::guest::{AfterSave, Devices, RunControl};
+use kemari_engine::limits::DEVICE_STATE_MAX_BYTES;
 use kemari_engine::report::chain;
 use kemari_engine::selftest::device_state;
 use serde_json::json;
@@ -68,51 +70,23 @@ fn firmware_guest(lab: &Lab, kind: Kind) -> Guest {
 #[test]
 fn no_page_that_the_firmware_writes_is_missed() {
     in_kvm_lab(|lab| {
-        for kind in [default_tracker(), Kind::Compare] {
-            let mut guest = firmware_guest(lab, kind);
-            let seen = follow(&mut guest);
+        for kind in [default_tracker(Accel::Kvm), Kind::KvmLog, Kind::Compare] {
+            let mut oracle = Oracle::new(firmware_guest(lab, kind));
+            oracle.assert_epochs(40);
+            oracle.guest.reset().expect("reset");
+            oracle.assert_epochs(20);
+            let seen = oracle.reported.count();
             println!("{kind:?}: {seen} dirty pages");
             assert!(seen > 0, "the firmware writes");
         }
     });
 }
 
-/// Runs the guest in short intervals and copies its dirty pages to a replica. Returns the number of pages copied.
-fn follow(guest: &mut Guest) -> usize {
-    let mut random = Random::new();
-    let mut replica = vec![0; guest.pages() * PAGE_BYTES];
-    let mut dirty = PageSet::new(guest.pages());
-    track(guest);
-    dirty.fill();
-    let mut seen = 0;
-    for piece in 0..60 {
-        for run in dirty.runs() {
-            let bytes = run.start * PAGE_BYTES..run.end * PAGE_BYTES;
-            guest.capture(bytes.start, &mut replica[bytes]);
-        }
-        let pages = replica.chunks(PAGE_BYTES).enumerate();
-        let missed: Vec<usize> = pages
-            .filter(|(page, content)| guest.ram.differs(page * PAGE_BYTES, content))
-            .map(|(page, _)| page)
-            .collect();
-        assert_eq!(missed, Vec::<usize>::new(), "after piece {piece}");
-        guest.resume().expect("resume");
-        thread::sleep(Duration::from_millis(random.below(60) as u64));
-        guest.pause().expect("pause");
-        dirty.clear();
-        guest
-            .collect_dirty(&mut dirty, &mut || ())
-            .expect("collect");
-        seen += dirty.count();
-    }
-    seen
-}
-
 /// On resume, QEMU restores the kvmclock value from the start of the pause. The preload library must advance it.
 #[test]
 fn kvmclock_advances_while_the_guest_is_paused() {
     in_kvm_lab(|lab| {
-        let mut guest = firmware_guest(lab, default_tracker());
+        let mut guest = firmware_guest(lab, default_tracker(Accel::Kvm));
         let mut earlier: Option<(Instant, Instant, Duration)> = None;
         for round in 0..4 {
             guest.resume().expect("resume");

@@ -1,15 +1,18 @@
-//! A replica must stay in RAM. This test needs a swap area, so it runs only in the host VM.
+//! A replica must stay in RAM, and swapping must not hide a write. These tests need a swap area, so they run only in the host VM.
 
 use std::fs;
 use std::io::{self, Read};
 use std::process::Command;
 
+use kemari_engine::guest::{RunControl, Vm};
 use serde_json::json;
 
 use crate::common::engine::{Engine, bare_spec};
 use crate::common::kvm::is_in_host_vm;
 use crate::common::{OnDrop, eventually, in_lab, skip};
 use crate::kvm::firmware::ram_file;
+use crate::kvm::oracle::Oracle;
+use crate::kvm::writer;
 
 const RAM_MIB: u64 = 64;
 const SWAP_ON: &str =
@@ -37,6 +40,25 @@ fn swapped_kib(qemu: u32) -> u64 {
 fn fill_ram(qemu: u32) {
     let mut pattern = io::repeat(b'k').take(RAM_MIB << 20);
     io::copy(&mut pattern, &mut ram_file(qemu)).expect("write the RAM");
+}
+
+#[test]
+fn kvm_log_misses_no_write_to_ram_that_is_swapped_out() {
+    if !is_in_host_vm() {
+        return skip("the test would change this host's swap; run `npm run test:long -- kvm`");
+    }
+    in_lab(|lab| {
+        shell(SWAP_ON);
+        let _restore = OnDrop(|| shell(SWAP_OFF));
+        // A guest that has booted here is not locked.
+        let mut oracle = Oracle::new(writer::start_guest(lab));
+        for _ in 0..5 {
+            oracle.guest.resume().expect("resume");
+            shell(RECLAIM);
+            assert!(swapped_kib(oracle.guest.pid()) > 0);
+            oracle.assert_epochs(2);
+        }
+    });
 }
 
 #[test]

@@ -33,6 +33,7 @@ mod kvm;
 mod kvm_compare;
 mod kvm_guest;
 mod kvm_internal_error;
+mod kvm_log;
 mod kvm_swap;
 mod large;
 mod link;

@@ -11,7 +11,7 @@ use super::{kvm, real};
 use crate::clock;
 
 /// `KVM_RUN` and `KVM_EXIT_INTERNAL_ERROR` of linux/kvm.h.
-pub(super) const RUN: u64 = kvm(0x80);
+pub(crate) const RUN: u64 = kvm(0x80);
 const EXIT_INTERNAL_ERROR: u32 = 17;
 const _: () = assert!(RUN == 0xae80);
 

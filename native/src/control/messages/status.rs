@@ -116,6 +116,8 @@ pub enum Tracker {
     PagemapScan,
     /// Synchronous userfaultfd write protection (Linux 6.1).
     Userfaultfd,
+    /// KVM's dirty log and userfaultfd minor faults.
+    KvmLog,
     /// Comparison with the last copy (slow).
     Compare,
     /// Xen's log-dirty mode.

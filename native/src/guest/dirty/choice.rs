@@ -2,8 +2,10 @@
 
 use std::io;
 
+use crate::guest::accel::Accel;
 use crate::limits::PAGE_BYTES;
 use crate::spec::TrackerPreference;
+use crate::sys::kvm;
 use crate::sys::memory::{MemoryFile, SharedMapping};
 use crate::sys::pagemap::{Pagemap, Rearm, Region};
 use crate::sys::userfault::{Mode, Userfault};
@@ -15,6 +17,8 @@ pub enum Kind {
     PageTables,
     /// [`super::PageTables`] with synchronous write faults only (Linux 6.1).
     Userfaultfd,
+    /// [`super::KvmLog`].
+    KvmLog,
     /// [`super::Compare`].
     Compare,
     /// Xen's log-dirty mode.
@@ -26,16 +30,16 @@ pub enum Kind {
 pub struct Choice {
     /// The selected tracker.
     pub kind: Kind,
-    /// Why the page-table tracker is not in use.
+    /// Why no faster tracker is in use.
     pub reason: Option<String>,
 }
 
-/// Selects a tracker that the kernel supports.
+/// Selects a tracker that the kernel supports for a guest under `accel`.
 ///
 /// # Errors
 /// Fails if the requested tracker is unavailable.
-pub fn choose(requested: TrackerPreference) -> Result<Choice, String> {
-    decide(requested, |kind| {
+pub fn choose(requested: TrackerPreference, accel: Accel) -> Result<Choice, String> {
+    decide(requested, accel, |kind| {
         probe(kind).map_err(|error| crate::report::chain(&error))
     })
 }
@@ -47,6 +51,7 @@ pub fn is_supported(kind: Kind) -> bool {
 
 fn decide(
     requested: TrackerPreference,
+    accel: Accel,
     probe: impl Fn(Kind) -> Result<(), String>,
 ) -> Result<Choice, String> {
     let try_kind = |kind| probe(kind).map(|()| Choice { kind, reason: None });
@@ -57,6 +62,10 @@ fn decide(
             )
         })
     };
+    let try_kvm_log = || match accel {
+        Accel::Kvm => try_kind(Kind::KvmLog),
+        Accel::Tcg | Accel::Xen => Err("the guest does not run under KVM".to_owned()),
+    };
     let compare = |reason| Choice {
         kind: Kind::Compare,
         reason: Some(reason),
@@ -64,18 +73,22 @@ fn decide(
     match requested {
         TrackerPreference::PagemapScan => require(Kind::PageTables, "pagemap-scan", "6.7"),
         TrackerPreference::Userfaultfd => require(Kind::Userfaultfd, "userfaultfd", "6.1"),
+        TrackerPreference::KvmLog => try_kvm_log().map_err(|why| {
+            format!("this host cannot track dirty pages with kvm-log: set tracker to \"auto\" ({why})")
+        }),
         TrackerPreference::Compare => Ok(compare("the compare tracker was requested".to_owned())),
         TrackerPreference::Auto => Ok(try_kind(Kind::PageTables)
             .or_else(|_| try_kind(Kind::Userfaultfd))
-            .unwrap_or_else(|why| {
+            .or_else(|why| try_kvm_log().map_err(|other| (why, other)))
+            .unwrap_or_else(|(why, other)| {
                 compare(format!(
-                    "this kernel cannot track dirty pages (requires Linux 6.1 or later with CONFIG_PTE_MARKER_UFFD_WP): {why}"
+                    "this kernel cannot track dirty pages (requires Linux 6.1 or later with CONFIG_PTE_MARKER_UFFD_WP): {why}; kvm-log is unavailable: {other}"
                 ))
             })),
     }
 }
 
-/// The reason why the probe on a test page failed.
+/// The reason why a probe failed.
 #[derive(Debug, thiserror::Error)]
 enum ProbeError {
     #[error("no userfaultfd")]
@@ -86,18 +99,38 @@ enum ProbeError {
     Scan(#[source] io::Error),
     #[error("failed to allocate a test page for the dirty-tracking probe")]
     Page(#[source] io::Error),
+    #[error("no userfaultfd minor faults on preallocated shared memory")]
+    MinorFaults(#[source] io::Error),
+    #[error("failed to test KVM's dirty log")]
+    Kvm(#[source] io::Error),
+    #[error("no KVM_CLEAR_DIRTY_LOG")]
+    ClearLog,
+    #[error("KVM does not log emulated atomic writes; install a kernel that fixes CVE-2024-35804")]
+    AtomicWrites,
 }
 
 fn probe(kind: Kind) -> Result<(), ProbeError> {
     let mode = match kind {
         Kind::PageTables => Mode::Async,
         Kind::Userfaultfd => Mode::Sync,
+        Kind::KvmLog => Mode::Minor,
         Kind::Compare | Kind::LogDirty => return Ok(()),
     };
     let file = MemoryFile::create("kemari-probe", PAGE_BYTES).map_err(ProbeError::Page)?;
     let page = SharedMapping::new(&file).map_err(ProbeError::Page)?;
     let (start, bytes) = (page.address(), PAGE_BYTES as u64);
     let descriptor = Userfault::open_own().map_err(ProbeError::Userfault)?;
+    if mode == Mode::Minor {
+        // Early kernels with minor faults cannot map a page that fallocate(2) has allocated and nothing has written.
+        file.reserve().map_err(ProbeError::Page)?;
+        let mapped = Userfault::negotiate(descriptor, mode).and_then(|userfault| {
+            userfault.register(start, bytes)?;
+            userfault.map(start, bytes)
+        });
+        return mapped
+            .map_err(ProbeError::MinorFaults)
+            .and_then(|()| probe_kvm());
+    }
     let userfault = Userfault::negotiate(descriptor, mode).map_err(ProbeError::Protection)?;
     userfault
         .register(start, bytes)
@@ -112,15 +145,26 @@ fn probe(kind: Kind) -> Result<(), ProbeError> {
     Ok(())
 }
 
+fn probe_kvm() -> Result<(), ProbeError> {
+    if !kvm::clears_dirty_log().map_err(ProbeError::Kvm)? {
+        return Err(ProbeError::ClearLog);
+    }
+    if !kvm::logs_emulated_atomic_write().map_err(ProbeError::Kvm)? {
+        return Err(ProbeError::AtomicWrites);
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const LINUX_6_7: &[Kind] = &[Kind::PageTables, Kind::Userfaultfd];
-    const LINUX_6_1: &[Kind] = &[Kind::Userfaultfd];
+    const LINUX_6_7: &[Kind] = &[Kind::PageTables, Kind::Userfaultfd, Kind::KvmLog];
+    const LINUX_6_1: &[Kind] = &[Kind::Userfaultfd, Kind::KvmLog];
+    const RHEL_9: &[Kind] = &[Kind::KvmLog];
 
     fn decide_on(supported: &[Kind], requested: TrackerPreference) -> Result<Choice, String> {
-        decide(requested, |kind| {
+        decide(requested, Accel::Kvm, |kind| {
             let error = || format!("no {kind:?}");
             supported.contains(&kind).then_some(()).ok_or_else(error)
         })
@@ -132,7 +176,9 @@ mod tests {
             (LINUX_6_7, TrackerPreference::Auto, Kind::PageTables),
             (LINUX_6_7, TrackerPreference::PagemapScan, Kind::PageTables),
             (LINUX_6_7, TrackerPreference::Userfaultfd, Kind::Userfaultfd),
+            (LINUX_6_7, TrackerPreference::KvmLog, Kind::KvmLog),
             (LINUX_6_1, TrackerPreference::Auto, Kind::Userfaultfd),
+            (RHEL_9, TrackerPreference::Auto, Kind::KvmLog),
         ] {
             let choice = decide_on(supported, requested).expect("supported");
             assert_eq!((choice.kind, choice.reason), (kind, None));
@@ -142,7 +188,11 @@ mod tests {
     #[test]
     fn compare_tracker_has_a_reason() {
         for (supported, requested, expected) in [
-            (&[][..], TrackerPreference::Auto, "no Userfaultfd"),
+            (
+                &[][..],
+                TrackerPreference::Auto,
+                "no Userfaultfd; kvm-log is unavailable: no KvmLog",
+            ),
             (LINUX_6_7, TrackerPreference::Compare, "requested"),
         ] {
             let choice = decide_on(supported, requested).expect("always possible");
@@ -165,6 +215,7 @@ mod tests {
                 TrackerPreference::Userfaultfd,
                 "Linux 6.1 or later (no Userfaultfd)",
             ),
+            (&[], TrackerPreference::KvmLog, "(no KvmLog)"),
         ] {
             let refusal = decide_on(supported, requested).expect_err("unavailable");
             assert!(refusal.contains(expected), "{refusal}");
@@ -172,9 +223,18 @@ mod tests {
     }
 
     #[test]
+    fn kvm_log_needs_a_guest_under_kvm() {
+        let probe = |kind| (kind == Kind::KvmLog).then_some(()).ok_or_else(String::new);
+        let choice = decide(TrackerPreference::Auto, Accel::Tcg, probe).expect("always possible");
+        assert_eq!(choice.kind, Kind::Compare);
+        let refusal = decide(TrackerPreference::KvmLog, Accel::Tcg, probe).expect_err("refused");
+        assert!(refusal.contains("does not run under KVM"), "{refusal}");
+    }
+
+    #[test]
     fn the_kernel_of_a_supported_host_passes_the_probe() {
         // Report an unsupported test host here, where the cause is obvious.
-        let choice = choose(TrackerPreference::Auto).expect("auto");
+        let choice = choose(TrackerPreference::Auto, Accel::Tcg).expect("auto");
         assert_eq!(choice.reason, None);
     }
 }

@@ -1,4 +1,4 @@
-//! The thread that resolves write faults on cold pages. QEMU cannot stop a vCPU that is blocked in a fault. This thread must
+//! The thread that resolves QEMU's page faults. QEMU cannot stop a vCPU that is blocked in a fault. This thread must
 //! therefore be separate from the thread that pauses the guest, and must not wait for that pause.
 
 use std::io;
@@ -28,13 +28,22 @@ pub(super) struct FaultHandler {
 }
 
 impl FaultHandler {
-    /// Starts the thread. `faults` is readable while a write fault is pending.
+    /// Starts the thread of the page-table tracker. `faults` is readable while a write fault is pending.
     pub(super) fn start(ram_lock: Arc<RamLock>, faults: OwnedFd) -> io::Result<Self> {
+        Self::spawn(move |stop| run(&ram_lock, &faults, stop))
+    }
+
+    /// Starts a thread that runs `handle`, which must return when its argument is signalled.
+    pub(super) fn spawn(handle: impl FnOnce(&Wake) + Send + 'static) -> io::Result<Self> {
         let stop = Wake::new()?;
         let stop_signal = stop.clone();
         let thread = thread::Builder::new()
             .name("first-writes".to_owned())
-            .spawn(move || run(&ram_lock, &faults, &stop_signal))?;
+            .spawn(move || {
+                // Each fault blocks a vCPU, so raise the priority. A failure only adds scheduling latency.
+                let _ = rustix::process::nice(-10);
+                handle(&stop_signal);
+            })?;
         Ok(Self {
             stop,
             thread: Some(thread),
@@ -52,12 +61,10 @@ impl Drop for FaultHandler {
 }
 
 fn run(ram_lock: &RamLock, faults: &OwnedFd, stop: &Wake) {
-    // Each fault blocks a vCPU, so raise the priority. A failure only adds scheduling latency.
-    let _ = rustix::process::nice(-10);
     let mut next_cooling = Instant::now();
     loop {
         let left = next_cooling.saturating_duration_since(Instant::now());
-        match wait(faults, stop, left) {
+        match wait(faults, stop, Some(left)) {
             Ok(Ready::Stop) => return,
             Ok(Ready::Faults) => ram_lock.handle_faults(),
             Ok(Ready::Nothing) => {}
@@ -79,19 +86,23 @@ fn run(ram_lock: &RamLock, faults: &OwnedFd, stop: &Wake) {
     }
 }
 
-enum Ready {
+pub(super) enum Ready {
     Faults,
     Stop,
     Nothing,
 }
 
-fn wait(faults: &OwnedFd, stop: &Wake, longest: Duration) -> io::Result<Ready> {
+pub(super) fn wait(
+    faults: &impl AsFd,
+    stop: &Wake,
+    longest: Option<Duration>,
+) -> io::Result<Ready> {
     let mut polled = [
         PollFd::from_borrowed_fd(faults.as_fd(), PollFlags::IN),
         PollFd::new(stop, PollFlags::IN),
     ];
-    let longest = Timespec::try_from(longest).map_err(io::Error::other)?;
-    match poll(&mut polled, Some(&longest)) {
+    let longest = (longest.map(Timespec::try_from).transpose()).map_err(io::Error::other)?;
+    match poll(&mut polled, longest.as_ref()) {
         Ok(0) | Err(rustix::io::Errno::INTR) => Ok(Ready::Nothing),
         Ok(_) if !polled[1].revents().is_empty() => Ok(Ready::Stop),
         Ok(_) if polled[0].revents().contains(PollFlags::IN) => Ok(Ready::Faults),

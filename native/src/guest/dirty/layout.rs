@@ -3,7 +3,9 @@
 
 use std::ops::Range;
 
+use super::TrackerError;
 use crate::limits::PAGE_BYTES;
+use crate::sys::memory::MemoryFile;
 
 /// QEMU's mappings of the memory file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,6 +41,20 @@ impl Span {
 }
 
 impl Layout {
+    /// Finds the mappings of `file` in the process `pid`, apart from the one that starts at `kvm_mapping`.
+    ///
+    /// # Errors
+    /// [`TrackerError::Mapping`] unless [`Layout::read`] accepts them.
+    pub fn of(pid: u32, file: &MemoryFile, kvm_mapping: Option<u64>) -> Result<Self, TrackerError> {
+        let maps = std::fs::read_to_string(format!("/proc/{pid}/maps"))
+            .map_err(TrackerError::call("reading QEMU's memory map"))?;
+        let inode = file.inode().map_err(TrackerError::call("fstat"))?;
+        let is_qemus =
+            |line: &&str| mapping(line).is_none_or(|(_, start, _)| Some(start) != kvm_mapping);
+        let maps: String = maps.split_inclusive('\n').filter(is_qemus).collect();
+        Self::read(&maps, inode, file.bytes()).ok_or(TrackerError::Mapping { pid })
+    }
+
     /// Parses `/proc/PID/maps` (proc(5)) for a file of `bytes` bytes. Returns `None` unless the entire file is mapped
     /// exactly once, in whole pages.
     pub fn read(maps: &str, inode: u64, bytes: usize) -> Option<Self> {

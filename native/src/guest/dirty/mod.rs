@@ -9,13 +9,14 @@
 //! expects a dirty page must therefore write new data. Fresh memory already contains zeros. A reported page may be reported
 //! again until it is captured.
 //!
-//! [`page_tables`] needs Linux 6.1, and 6.7 for the scanning [`Strategy`] variants. [`compare`] works on any kernel but is slow.
-//! [`choice`] selects one of them.
+//! [`page_tables`] needs Linux 6.1, and 6.7 for the scanning [`Strategy`] variants. [`kvm_log`] needs KVM, but no write
+//! protection. [`compare`] works on any kernel but is slow. [`choice`] selects one of them.
 
 pub mod choice;
 mod compare;
 mod fault_handler;
 mod hotness;
+mod kvm_log;
 mod layout;
 mod page_tables;
 mod ram_lock;
@@ -28,8 +29,10 @@ mod write_faults;
 
 use std::io;
 use std::ops::ControlFlow;
+use std::os::fd::OwnedFd;
 
 pub use compare::Compare;
+pub use kvm_log::{KvmLog, Library};
 pub use layout::Layout;
 pub use page_tables::PageTables;
 pub use strategy::Strategy;
@@ -37,7 +40,7 @@ pub use tracked_ram::Counts;
 pub use write_faults::WriteFaults;
 
 use crate::page_set::PageSet;
-use crate::sys::memory::SharedMapping;
+use crate::sys::memory::{MemoryFile, SharedMapping};
 
 /// A dirty-page tracking error.
 #[derive(Debug, thiserror::Error)]
@@ -51,6 +54,9 @@ pub enum TrackerError {
         /// QEMU's process id.
         pid: u32,
     },
+    /// A part of the memory file was freed.
+    #[error("a part of guest RAM was discarded: do not use a QEMU device that frees guest memory")]
+    Hole,
     /// A system call failed.
     #[error("{step} failed")]
     Call {
@@ -80,11 +86,47 @@ pub enum Purpose {
     Count,
 }
 
+/// What QEMU's process has handed over for a tracker.
+#[derive(Debug)]
+pub enum Handles {
+    /// Two userfaultfds.
+    PageTables([OwnedFd; 2], Strategy),
+    /// A userfaultfd, and the connection to the preload library.
+    KvmLog(OwnedFd, Library),
+}
+
+impl Handles {
+    /// The address at which QEMU's process maps the memory file a second time.
+    pub fn kvm_mapping(&self) -> Option<u64> {
+        match self {
+            Self::PageTables(..) => None,
+            Self::KvmLog(_, library) => Some(library.kvm_mapping()),
+        }
+    }
+
+    /// Attaches to the memory file `ram` in process `pid`. Tracking starts with [`Tracker::begin`].
+    ///
+    /// # Errors
+    /// A [`TrackerError`].
+    pub fn attach(self, pid: u32, ram: &MemoryFile) -> Result<Tracker, TrackerError> {
+        match self {
+            Self::PageTables(userfaults, strategy) => {
+                PageTables::attach(pid, userfaults, ram, strategy).map(Tracker::PageTables)
+            }
+            Self::KvmLog(userfault, library) => {
+                KvmLog::attach(pid, userfault, library, ram).map(Tracker::KvmLog)
+            }
+        }
+    }
+}
+
 /// Finds the changed pages.
 #[derive(Debug)]
 pub enum Tracker {
     /// Uses QEMU's page tables.
     PageTables(PageTables),
+    /// Uses KVM's dirty log and QEMU's minor faults.
+    KvmLog(KvmLog),
     /// Compares RAM with the captured contents.
     Compare(Compare),
 }
@@ -98,6 +140,7 @@ impl Tracker {
     pub fn begin(&mut self) -> Result<(), TrackerError> {
         match self {
             Self::PageTables(tracker) => tracker.begin(),
+            Self::KvmLog(tracker) => tracker.begin(),
             // The full capture refreshes the reference copy.
             Self::Compare(_) => Ok(()),
         }
@@ -111,6 +154,7 @@ impl Tracker {
     pub fn protect_more(&mut self) -> Result<bool, TrackerError> {
         match self {
             Self::PageTables(tracker) => tracker.protect_more(),
+            Self::KvmLog(tracker) => tracker.protect_more(),
             Self::Compare(_) => Ok(true),
         }
     }
@@ -156,6 +200,7 @@ impl Tracker {
     ) -> Result<ControlFlow<()>, TrackerError> {
         match self {
             Self::PageTables(tracker) => tracker.collect(pages, purpose).map(ControlFlow::Continue),
+            Self::KvmLog(tracker) => tracker.collect(pages, purpose).map(ControlFlow::Continue),
             Self::Compare(tracker) => Ok(tracker.scan(pages, on_progress)),
         }
     }
@@ -164,6 +209,10 @@ impl Tracker {
     pub fn capture(&mut self, ram: &SharedMapping, offset: usize, into: &mut [u8]) {
         match self {
             Self::PageTables(tracker) => tracker.capture(ram, offset, into),
+            Self::KvmLog(tracker) => {
+                ram.copy_out(offset, into);
+                tracker.captured(offset, into);
+            }
             Self::Compare(tracker) => {
                 ram.copy_out(offset, into);
                 tracker.captured(offset, into);
@@ -171,10 +220,11 @@ impl Tracker {
         }
     }
 
-    /// The work of the page-table tracker. `None` for the compare tracker, which examines every page.
+    /// The tracker's work. `None` for the compare tracker, which examines every page.
     pub fn counts(&self) -> Option<Counts> {
         match self {
             Self::PageTables(tracker) => Some(tracker.counts()),
+            Self::KvmLog(tracker) => Some(tracker.counts()),
             Self::Compare(_) => None,
         }
     }
@@ -183,14 +233,17 @@ impl Tracker {
     pub fn take_write_faults(&mut self) -> WriteFaults {
         match self {
             Self::PageTables(tracker) => tracker.take_write_faults(),
+            Self::KvmLog(tracker) => tracker.take_write_faults(),
             Self::Compare(_) => WriteFaults::default(),
         }
     }
 
     /// Prepares a checkpoint pause, so that any waiting happens before the guest stops.
     pub fn begin_pause(&mut self) {
-        if let Self::PageTables(tracker) = self {
-            tracker.begin_pause();
+        match self {
+            Self::PageTables(tracker) => tracker.begin_pause(),
+            Self::KvmLog(tracker) => tracker.count_checkpoint(),
+            Self::Compare(_) => {}
         }
     }
 

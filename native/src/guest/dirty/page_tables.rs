@@ -57,11 +57,7 @@ impl PageTables {
             }),
             None => None,
         };
-        let maps = std::fs::read_to_string(format!("/proc/{pid}/maps"))
-            .map_err(TrackerError::call("reading QEMU's memory map"))?;
-        let inode = ram.inode().map_err(TrackerError::call("fstat"))?;
-        let layout =
-            Layout::read(&maps, inode, ram.bytes()).ok_or(TrackerError::Mapping { pid })?;
+        let layout = Layout::of(pid, ram, None)?;
         let faults = cold
             .as_fd()
             .try_clone_to_owned()

@@ -19,10 +19,10 @@ impl Strategy {
     /// All strategies.
     pub const ALL: [Self; 3] = [Self::Scan, Self::ScanAndCompare, Self::FaultsAndCompare];
 
-    /// Selects the strategy for a tracker. Returns `None` for a tracker that uses no page tables.
+    /// Selects the strategy for a tracker. Returns `None` for a tracker that uses no write protection.
     pub fn of(kind: Kind, accel: Accel) -> Option<Self> {
         match (kind, accel) {
-            (Kind::Compare | Kind::LogDirty, _) | (_, Accel::Xen) => None,
+            (Kind::KvmLog | Kind::Compare | Kind::LogDirty, _) | (_, Accel::Xen) => None,
             (Kind::PageTables, Accel::Tcg) => Some(Self::Scan),
             (Kind::PageTables, Accel::Kvm) => Some(Self::ScanAndCompare),
             (Kind::Userfaultfd, _) => Some(Self::FaultsAndCompare),

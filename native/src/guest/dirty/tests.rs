@@ -1,4 +1,4 @@
-//! Contract tests for all trackers. They track this process's memory, which uses the same kernel code as tracking QEMU.
+//! Contract tests for the trackers that need no KVM. They track this process's memory, which uses the same kernel code as tracking QEMU.
 
 mod ram_lock;
 mod working_set;
@@ -167,7 +167,7 @@ impl Rig {
     fn page_tables(&self) -> Option<&PageTables> {
         match &self.tracker {
             Tracker::PageTables(tracker) => Some(tracker),
-            Tracker::Compare(_) => None,
+            Tracker::KvmLog(_) | Tracker::Compare(_) => None,
         }
     }
 

@@ -24,7 +24,7 @@ use std::time::Instant;
 
 use super::hotness::{CHUNK_PAGES, FaultAction, Hotness};
 use super::layout::{Layout, Span};
-use super::working_set::WorkingSet;
+use super::working_set::{self, WorkingSet};
 use super::write_faults::WriteFaults;
 use super::{Purpose, TrackerError};
 use crate::limits::{PAGE_BYTES, REARMED_AT_ONCE_PAGES, SCAN_REGIONS};
@@ -66,14 +66,15 @@ pub(super) struct Scanner {
     pub(super) rearm: Rearm,
 }
 
-/// The work of the page-table tracker, for tests and benchmarks.
+/// The work of a tracker, for tests and benchmarks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Counts {
     /// Pages in hot chunks, which the next collection scans.
     pub hot_pages: usize,
     /// Pages in the working set, which the next collection compares.
     pub compared_pages: usize,
-    /// Page ranges protected or unprotected so far, apart from hot/cold transitions and [`Rearm::Atomically`].
+    /// Page ranges protected or unprotected so far, apart from hot/cold transitions and [`Rearm::Atomically`]. The `kvm-log`
+    /// tracker counts its requests to rearm pages.
     pub protect_calls: u64,
 }
 
@@ -109,8 +110,11 @@ impl TrackedRam {
         let tracked_ram = Self {
             cold: parts.cold,
             scanner: parts.scanner,
-            working_set: (parts.compares.then(|| WorkingSet::new(pages)).transpose())
-                .map_err(TrackerError::call("allocating the working set"))?,
+            working_set: (parts
+                .compares
+                .then(|| WorkingSet::new(pages, working_set::capacity(pages)))
+                .transpose())
+            .map_err(TrackerError::call("allocating the working set"))?,
             before: PrefaultedBuffer::new(CHUNK_PAGES * PAGE_BYTES)
                 .map_err(TrackerError::call("mmap"))?,
             regions: vec![Region::default(); SCAN_REGIONS].into_boxed_slice(),

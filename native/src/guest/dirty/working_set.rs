@@ -1,5 +1,5 @@
 //! The writable working set: pages that the guest writes repeatedly. They stay unprotected, and each collection compares them
-//! with their captured contents. This module makes no system calls; [`super::tracked_ram`] applies the write protection.
+//! with their captured contents. This module makes no system calls; the tracker applies the write protection.
 //!
 //! ```text
 //!              written again within a few checkpoints
@@ -29,6 +29,9 @@ const CAPACITY_MAX_PAGES: u16 = 32_768;
 /// Checkpoints without a change after which a member is protected again. That many comparisons cost about as much as
 /// protecting the page once and taking its faults.
 pub(super) const IDLE_CHECKPOINTS: u64 = 32;
+/// A counting scan leaves up to this many pages for the checkpoint to protect. Under KVM, each call flushes the TLBs of all
+/// running vCPUs. More pages would lengthen the pause.
+pub(super) const UNPROTECTED_MAX_PAGES: usize = 512;
 
 /// The maximum number of members for a guest of `pages` pages.
 pub(super) fn capacity(pages: usize) -> u16 {
@@ -60,9 +63,8 @@ pub(super) struct WorkingSet {
 }
 
 impl WorkingSet {
-    /// Creates an empty set for a guest of `pages` pages.
-    pub(super) fn new(pages: usize) -> io::Result<Self> {
-        let capacity = capacity(pages);
+    /// Creates an empty set of at most `capacity` members for a guest of `pages` pages.
+    pub(super) fn new(pages: usize, capacity: u16) -> io::Result<Self> {
         Ok(Self {
             members: PageSet::new(pages),
             slot_of: vec![0; pages],
@@ -79,8 +81,8 @@ impl WorkingSet {
         self.members.clear();
         self.recent.iter_mut().for_each(PageSet::clear);
         self.free.clear();
-        self.free
-            .extend((0..capacity(self.members.capacity())).rev());
+        let capacity = u16::try_from(self.slots.len()).expect("the capacity is a u16");
+        self.free.extend((0..capacity).rev());
     }
 
     /// The number of members.

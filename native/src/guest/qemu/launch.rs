@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use crate::console::{Console, Input};
 use crate::guest::Start;
 use crate::guest::dirty::choice::Kind;
+use crate::guest::dirty::{Handles, Library, Strategy};
 use crate::guest::error::{GuestError, call};
 use crate::guest::platform::Platform;
 use crate::guest::qemu::clock::GuestClock;
@@ -20,7 +21,7 @@ use crate::guest::qemu::monitor::state_gate::StateGate;
 use crate::guest::qemu::output::QemuLog;
 use crate::guest::qemu::spawn::{Backends, MonitorSockets, confine, spawn};
 use crate::guest::qemu::tpm::Tpm;
-use crate::limits::QEMU_START_TIMEOUT;
+use crate::limits::{QEMU_START_TIMEOUT, QMP_TIMEOUT};
 use crate::spec::{Machine, Spec};
 use crate::sys::descriptor;
 
@@ -34,7 +35,7 @@ pub(super) struct Launched {
     pub(super) incoming: Option<Incoming>,
     pub(super) tpm: Option<Tpm>,
     /// `None` with the compare tracker.
-    pub(super) userfaults: Option<[OwnedFd; 2]>,
+    pub(super) tracker_handles: Option<Handles>,
 }
 
 /// Starts QEMU and waits until it answers.
@@ -54,7 +55,10 @@ pub(super) fn launch(
     };
     let (preload, qemu_preload) = UnixStream::pair().map_err(call("socketpair"))?;
     let (console, qemu_input, qemu_output) = PendingConsole::open(machine)?;
-    let extra = [state.as_fd(), qemu_preload.as_fd(), clock.as_fd()];
+    let dirty_log = (platform.tracker.kind == Kind::KvmLog).then(descriptor::packet_pair);
+    let (dirty_log, qemu_dirty_log) = dirty_log.transpose().map_err(call("socketpair"))?.unzip();
+    let mut extra = vec![state.as_fd(), qemu_preload.as_fd(), clock.as_fd()];
+    extra.extend(qemu_dirty_log.as_ref().map(AsFd::as_fd));
     let accel = platform.accel.accel;
     let arguments =
         |fds: Descriptors<'_>| command::arguments(machine, &spec.resource, accel, fds, purpose);
@@ -73,24 +77,22 @@ pub(super) fn launch(
                 format!("{}:{offset}:{bytes}", fds.ram),
             );
         }
+        if let Some(socket) = &qemu_dirty_log {
+            let descriptors = format!("{}:{}", socket.as_raw_fd(), fds.ram);
+            qemu.env("KEMARI_PRELOAD_DIRTY_LOG", descriptors);
+        }
         if let Some(zone) = &machine.rtc_timezone {
             qemu.env("TZ", zone);
         }
         // The console uses QEMU's standard input and output.
         qemu.stdin(qemu_input).stdout(qemu_output);
     })?;
-    // Close the engine's copy, so that the socket reports QEMU's exit.
-    drop(qemu_preload);
+    // Close the engine's copies, so that the sockets report QEMU's exit.
+    drop((qemu_preload, qemu_dirty_log));
     let console_input = console.serve(spec, spawned.child.pid())?;
-    let connected = connect(
-        &preload,
-        spawned.monitors,
-        state,
-        spec,
-        platform.tracker.kind,
-    );
+    let connected = connect(&preload, dirty_log, spawned.monitors, state, spec, platform);
     match connected.and_then(|connected| confine(spawned.confinement).map(|()| connected)) {
-        Ok((userfaults, monitor)) => Ok(Launched {
+        Ok((tracker_handles, monitor)) => Ok(Launched {
             child: spawned.child.keep(),
             log: spawned.log,
             monitor,
@@ -98,7 +100,7 @@ pub(super) fn launch(
             console_input,
             incoming: (how == Start::Incoming).then_some(spawned.incoming),
             tpm: spawned.tpm,
-            userfaults,
+            tracker_handles,
         }),
         Err(error) => {
             drop(spawned.child);
@@ -159,21 +161,28 @@ pub(in crate::guest) fn require_preload(spec: &Spec) -> Result<(), GuestError> {
 
 fn connect(
     preload: &UnixStream,
+    dirty_log: Option<OwnedFd>,
     monitors: MonitorSockets,
     state: &StateGate,
     spec: &Spec,
-    kind: Kind,
-) -> Result<(Option<[OwnedFd; 2]>, Monitor), GuestError> {
+    platform: &Platform,
+) -> Result<(Option<Handles>, Monitor), GuestError> {
     let deadline = Instant::now() + QEMU_START_TIMEOUT;
     preload
         .set_read_timeout(Some(QEMU_START_TIMEOUT))
         .map_err(call("setting a time-out"))?;
-    let userfaults = match (kind, descriptor::receive(preload)) {
-        (Kind::PageTables | Kind::Userfaultfd, Ok(pair)) => Some(pair),
-        (Kind::Compare | Kind::LogDirty, Ok(_)) => None,
+    let kind = platform.tracker.kind;
+    let handles = match (descriptor::receive(preload), dirty_log) {
+        (Ok([userfault, _]), Some(socket)) => {
+            let library = Library::connect(socket, QMP_TIMEOUT)
+                .map_err(call("mapping guest RAM for KVM's dirty log"))?;
+            Some(Handles::KvmLog(userfault, library))
+        }
+        (Ok(pair), None) => Strategy::of(kind, platform.accel.accel)
+            .map(|strategy| Handles::PageTables(pair, strategy)),
         // The library is loaded but userfaultfd(2) failed. The compare tracker does not need it.
-        (Kind::Compare, Err(detail)) if detail.raw_os_error().is_some() => None,
-        (_, Err(detail)) => {
+        (Err(detail), _) if kind == Kind::Compare && detail.raw_os_error().is_some() => None,
+        (Err(detail), _) => {
             return Err(GuestError::Preload {
                 library: spec.preload.clone(),
                 detail: detail.to_string(),
@@ -185,7 +194,7 @@ fn connect(
         left.max(Duration::from_millis(1))
     };
     let monitor = monitors.negotiate(&state.path_in_qemu(), left)?;
-    Ok((userfaults, monitor))
+    Ok((handles, monitor))
 }
 
 /// Adds QEMU's own message, which explains a startup failure better than the engine's socket error.

@@ -10,7 +10,7 @@ use kemari_engine::spec::{Spec, TrackerPreference};
 use kemari_engine::wake::Wake;
 use serde_json::Value;
 
-use super::Lab;
+use super::{Lab, kvm};
 
 /// Parses `spec` as the engine does and starts QEMU with the guest paused.
 ///
@@ -43,14 +43,18 @@ pub fn start_as(
     Ok((guest, spec))
 }
 
-/// The tracker that `auto` selects on this kernel.
-pub fn default_tracker() -> Kind {
-    choice::choose(TrackerPreference::Auto).expect("auto").kind
+/// The tracker that `auto` selects on this kernel. A suite can name another one for KVM.
+pub fn default_tracker(accel: Accel) -> Kind {
+    let requested = match accel {
+        Accel::Kvm => serde_json::from_value(kvm::tracker()).expect("a tracker"),
+        Accel::Tcg | Accel::Xen => TrackerPreference::Auto,
+    };
+    choice::choose(requested, accel).expect("supported").kind
 }
 
 /// Like [`start`], with TCG and the default tracker, which all test hosts support.
 pub fn emulated(lab: &Lab, spec: &Value) -> (Guest, Spec) {
-    start(lab, spec, Accel::Tcg, default_tracker()).expect("QEMU")
+    start(lab, spec, Accel::Tcg, default_tracker(Accel::Tcg)).expect("QEMU")
 }
 
 /// Enables dirty page tracking.

@@ -17,6 +17,11 @@ pub fn is_required() -> bool {
     is_in_host_vm() || std::env::var_os("KEMARI_TEST_KVM").is_some()
 }
 
+/// The value of `tracker` for guests under KVM. The suites `kvm-log*` set the variable.
+pub fn tracker() -> Value {
+    json!(std::env::var("KEMARI_TEST_TRACKER").unwrap_or_else(|_| "auto".to_owned()))
+}
+
 /// Like [`in_guest_lab`], but skips the test if KVM cannot boot Linux on this host and is not required.
 pub fn in_kvm_guest_lab(test: impl FnOnce(&Lab) + Send) {
     if is_required() || can_boot_linux() {
@@ -37,6 +42,7 @@ fn can_boot_linux() -> bool {
 pub(super) fn adapt(spec: &mut Value) {
     if is_required() {
         spec["machine"]["accel"] = json!("kvm");
+        spec["machine"]["tracker"] = tracker();
     }
     if is_in_host_vm() {
         // Both engines and the guest share one emulated CPU.

@@ -30,6 +30,7 @@ pub mod ram;
 pub mod random;
 pub mod recorder;
 pub mod screen;
+pub mod seccomp;
 pub mod shell;
 #[path = "../../common/skip.rs"]
 mod skip;

@@ -4,7 +4,6 @@ use std::arch::global_asm;
 use std::fs::{self, File};
 
 use kemari_engine::guest::accel::Accel;
-use kemari_engine::guest::dirty::choice::Kind;
 use kemari_engine::guest::qemu::Guest;
 use kemari_engine::guest::{AfterSave, Devices, GuestError, RunControl};
 use kemari_engine::limits::DEVICE_STATE_MAX_BYTES;
@@ -12,7 +11,7 @@ use kemari_engine::report::chain;
 use serde_json::{Value, json};
 
 use crate::common::engine::bare_spec;
-use crate::common::guest::start;
+use crate::common::guest::{default_tracker, start};
 use crate::common::{Lab, eventually};
 
 /// Guest address of the pending [`Command`].
@@ -69,7 +68,7 @@ pub fn spec(lab: &Lab, node: u8) -> Value {
 
 /// Starts the guest and waits for its first tick.
 pub fn boot(lab: &Lab, spec: &Value, accel: Accel) -> Guest {
-    let started = start(lab, spec, accel, Kind::Compare);
+    let started = start(lab, spec, accel, default_tracker(accel));
     let (mut guest, _) = started.unwrap_or_else(|error| panic!("{}", chain(&error)));
     guest.resume().expect("resume");
     wait_tick(&guest);

@@ -28,7 +28,7 @@ fn every_checkpoint_of_a_guest_with_starved_vcpus_runs() {
         machine["vcpus"] = json!(3);
         let spec = Spec::parse(spec.to_string().as_bytes(), Path::new("spec")).expect("valid");
         selftest::install(&spec).expect("create the firmware and the disk");
-        let platform = Platform::of(Accel::Kvm, default_tracker());
+        let platform = Platform::of(Accel::Kvm, default_tracker(Accel::Kvm));
         let mut results = Results::default();
         selftest::examine_qemu(&spec, &platform, 70, None, &mut results).expect("no failure");
         // The machine has no video adapter.

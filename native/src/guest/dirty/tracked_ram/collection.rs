@@ -4,13 +4,10 @@ use std::io;
 
 use super::{HookPoint, TrackedRam};
 use crate::guest::dirty::layout::Span;
+use crate::guest::dirty::working_set::UNPROTECTED_MAX_PAGES;
 use crate::guest::dirty::{Purpose, TrackerError};
 use crate::page_set::PageSet;
 use crate::sys::pagemap::{Rearm, Region};
-
-/// A counting scan leaves up to this many pages for the checkpoint to protect. Under KVM, each call flushes the TLBs of all
-/// running vCPUs. More pages would lengthen the pause.
-const UNPROTECTED_MAX_PAGES: usize = 512;
 
 impl TrackedRam {
     pub(super) fn find_written(

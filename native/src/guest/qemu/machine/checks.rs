@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use crate::guest::dirty::{Layout, TrackerError};
-use crate::guest::error::{GuestError, call};
+use crate::guest::dirty::Layout;
+use crate::guest::error::GuestError;
 use crate::guest::qemu::machine::identity;
 use crate::guest::qemu::machine::ram_blocks::{self, Own};
 use crate::guest::qemu::monitor::Monitor;
@@ -35,6 +35,7 @@ pub(crate) fn memory(
     machine: &Machine,
     file: &MemoryFile,
     pid: u32,
+    kvm_mapping: Option<u64>,
 ) -> Result<(), GuestError> {
     let list = identity::hmp(monitor, "info ramblock")?;
     let blocks = ram_blocks::parse(list.as_str().unwrap_or_default())?;
@@ -47,11 +48,6 @@ pub(crate) fn memory(
     };
     ram_blocks::check(&blocks, own, &pci)?;
     // The block list does not prove that `file` backs the blocks.
-    let maps = std::fs::read_to_string(format!("/proc/{pid}/maps"))
-        .map_err(call("reading QEMU's memory map"))?;
-    let inode = file.inode().map_err(call("fstat"))?;
-    match Layout::read(&maps, inode, file.bytes()) {
-        Some(_) => Ok(()),
-        None => Err(TrackerError::Mapping { pid }.into()),
-    }
+    Layout::of(pid, file, kvm_mapping)?;
+    Ok(())
 }

@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use super::Guest;
-use crate::guest::dirty::{Counts, PageTables, Purpose, Tracker, TrackerError, WriteFaults};
+use crate::guest::dirty::{Counts, Purpose, Tracker, TrackerError, WriteFaults};
 use crate::guest::error::GuestError;
 use crate::guest::qemu::net_sockets::receive;
 use crate::guest::{Memory, ProgressCallback};
@@ -27,12 +27,10 @@ impl Memory for Guest {
     }
 
     fn track(&mut self) -> Result<(), GuestError> {
-        if let Some((userfaults, strategy)) = self.userfaults.take() {
-            let tracker =
-                PageTables::attach(self.child.id(), userfaults, &self.ram_file, strategy)?;
-            self.tracker = Some(Tracker::PageTables(tracker));
+        if let Some(handles) = self.tracker_handles.take() {
+            self.tracker = Some(handles.attach(self.child.id(), &self.ram_file)?);
         }
-        // A failed attach has consumed the userfaultfds and cannot be retried. Its error was reported at the time.
+        // A failed attach has consumed the handles and cannot be retried. Its error was reported at the time.
         let tracker = self.tracker.as_mut().ok_or(TrackerError::Lost)?;
         Ok(tracker.begin()?)
     }
@@ -86,7 +84,7 @@ impl Memory for Guest {
 }
 
 impl Guest {
-    /// The work of the page-table tracker. `None` before [`Memory::track`] and with the compare tracker.
+    /// The tracker's work. `None` before [`Memory::track`] and with the compare tracker.
     pub fn tracker_counts(&self) -> Option<Counts> {
         self.tracker.as_ref()?.counts()
     }

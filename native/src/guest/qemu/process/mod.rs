@@ -26,7 +26,7 @@ use crate::guest::allocation::ram_lock;
 use crate::guest::allocation::{self, Use};
 use crate::guest::cpu::Cpu;
 use crate::guest::dirty::choice::Kind;
-use crate::guest::dirty::{Compare, Strategy, Tracker};
+use crate::guest::dirty::{Compare, Handles, Tracker};
 use crate::guest::error::{GuestError, call};
 use crate::guest::platform::Platform;
 use crate::guest::qemu::agent_port::AgentPort;
@@ -88,8 +88,8 @@ pub struct Guest {
     /// The guest's clocks.
     pub clock: GuestClock,
     vcpus: Vcpus,
-    /// QEMU's userfaultfds, until the tracker takes them.
-    userfaults: Option<([OwnedFd; 2], Strategy)>,
+    /// `None` once the tracker has taken them.
+    tracker_handles: Option<Handles>,
     tracker: Option<Tracker>,
     incoming: Option<Incoming>,
     accel: Accel,
@@ -161,7 +161,7 @@ impl Guest {
         let machine = &spec.machine;
         let ram = SharedMapping::new(&ram_file).map_err(call("mapping guest RAM"))?;
         let tracker = match kind {
-            Kind::PageTables | Kind::Userfaultfd | Kind::LogDirty => None,
+            Kind::PageTables | Kind::Userfaultfd | Kind::KvmLog | Kind::LogDirty => None,
             Kind::Compare if borrowed.is_some() => None,
             // Reserve the reference copy before the guest runs, too.
             Kind::Compare => {
@@ -223,7 +223,7 @@ impl Guest {
             internal_errors: 0,
             clock,
             vcpus: Vcpus::default(),
-            userfaults: launched.userfaults.zip(Strategy::of(kind, accel)),
+            tracker_handles: launched.tracker_handles,
             tracker,
             incoming: launched.incoming,
             accel,
@@ -239,7 +239,14 @@ impl Guest {
         guest.vcpus.require(&mut guest.monitor, required, accel)?;
         placement::apply(&machine.host_tuning, &mut guest.monitor, pid);
         checks::state(&mut guest.monitor)?;
-        checks::memory(&mut guest.monitor, machine, &guest.ram_file, pid)?;
+        let kvm_mapping = (guest.tracker_handles.as_ref()).and_then(Handles::kvm_mapping);
+        checks::memory(
+            &mut guest.monitor,
+            machine,
+            &guest.ram_file,
+            pid,
+            kvm_mapping,
+        )?;
         guest.nvram = Nvram::locate(&mut guest.monitor, pid, machine, &guest.disks)?;
         if let Some(tpm) = &guest.tpm {
             tpm.locate_memory(&mut guest.monitor, pid)?;

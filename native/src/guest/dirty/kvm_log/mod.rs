@@ -1,0 +1,187 @@
+//! The `kvm-log` tracker, for kernels that cannot write-protect shared memory. QEMU's process maps the memory file twice.
+//!
+//! ```text
+//!  vCPUs and KVM ──► KVM's mapping  ──► KVM's dirty log ──► library.rs ──────┐
+//!                                                                            ├──► dirty pages
+//!  QEMU's devices ─► QEMU's mapping ──► minor faults ─────► minor_faults.rs ─┘
+//! ```
+//! Video memory has only QEMU's mapping. A page stays dirty in either source until it is rearmed: the preload library then
+//! clears it in the log and unmaps it for QEMU. Members of the [`WorkingSet`] are not rearmed.
+//!
+//! Invariant: a page changed since the last collection is in `dirty`, is dirty in a source, or is a member of the working set.
+//!
+//! No source sees a write to a pinned page after its rearming. QEMU must therefore use neither `O_DIRECT` nor vhost, as with
+//! write protection.
+
+mod library;
+mod minor_faults;
+
+use std::ops::Range;
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+
+pub use self::library::Library;
+use self::minor_faults::MinorFaults;
+use super::fault_handler::FaultHandler;
+use super::layout::Layout;
+use super::tracked_ram::Counts;
+use super::working_set::{self, UNPROTECTED_MAX_PAGES, WorkingSet};
+use super::write_faults::WriteFaults;
+use super::{Purpose, TrackerError};
+use crate::limits::{PAGE_BYTES, REARMED_AT_ONCE_PAGES};
+use crate::page_set::PageSet;
+use crate::sys::memory::{MemoryFile, SharedMapping};
+
+/// The working set holds at most 1/N of a small guest's pages, which keeps the whole tracker below 1% of RAM. A larger set would
+/// save little, because KVM logs a write cheaply.
+const WORKING_SET_SHARE: usize = 160;
+
+/// The tracker and its thread.
+#[derive(Debug)]
+pub struct KvmLog {
+    /// `None` before tracking begins.
+    fault_handler: Option<FaultHandler>,
+    faults: Arc<MinorFaults>,
+    library: Library,
+    /// The engine's own mapping.
+    ram: SharedMapping,
+    working_set: WorkingSet,
+    /// Pages that were found dirty and are still to be rearmed.
+    dirty: PageSet,
+    /// The argument of [`KvmLog::rearm`]. It is empty between the calls.
+    rearming: PageSet,
+    /// Pages to rearm before the first capture.
+    unarmed: Range<usize>,
+    rearm_requests: u64,
+    /// False after a failure, until [`KvmLog::begin`].
+    is_complete: bool,
+}
+
+impl KvmLog {
+    /// Attaches to the memory file `ram` in process `pid`, using an unused userfaultfd of that process.
+    pub(super) fn attach(
+        pid: u32,
+        userfault: OwnedFd,
+        library: Library,
+        ram: &MemoryFile,
+    ) -> Result<Self, TrackerError> {
+        let layout = Layout::of(pid, ram, Some(library.kvm_mapping()))?;
+        let pages = ram.bytes() / PAGE_BYTES;
+        let share = u16::try_from(pages / WORKING_SET_SHARE).unwrap_or(u16::MAX);
+        Ok(Self {
+            fault_handler: None,
+            faults: Arc::new(MinorFaults::new(userfault, layout, pages)?),
+            library,
+            ram: SharedMapping::new(ram).map_err(TrackerError::call("mmap"))?,
+            working_set: WorkingSet::new(pages, working_set::capacity(pages).min(share))
+                .map_err(TrackerError::call("allocating the working set"))?,
+            dirty: PageSet::new(pages),
+            rearming: PageSet::new(pages),
+            unarmed: 0..0,
+            rearm_requests: 0,
+            is_complete: false,
+        })
+    }
+
+    /// See [`super::Tracker::begin`].
+    pub(super) fn begin(&mut self) -> Result<(), TrackerError> {
+        self.is_complete = false;
+        self.fault_handler = None;
+        self.fault_handler = Some(self.faults.start()?);
+        // The library clears only pages that it has reported.
+        self.library.read(&mut self.dirty)?;
+        self.dirty.clear();
+        self.rearming.clear();
+        self.working_set.clear();
+        self.unarmed = 0..self.dirty.capacity();
+        self.is_complete = true;
+        Ok(())
+    }
+
+    /// See [`super::Tracker::protect_more`].
+    pub(super) fn protect_more(&mut self) -> Result<bool, TrackerError> {
+        let start = self.unarmed.start;
+        self.unarmed.start = self.unarmed.end.min(start + REARMED_AT_ONCE_PAGES);
+        self.rearming.insert(start..self.unarmed.start);
+        self.checked(Self::rearm)?;
+        Ok(self.unarmed.is_empty())
+    }
+
+    /// See [`super::Tracker::collect`].
+    pub(super) fn collect(
+        &mut self,
+        pages: &mut PageSet,
+        purpose: Purpose,
+    ) -> Result<(), TrackerError> {
+        self.checked(|tracker| tracker.find_written(pages, purpose))
+    }
+
+    /// Runs `step` unless an earlier one has failed.
+    fn checked(
+        &mut self,
+        step: impl FnOnce(&mut Self) -> Result<(), TrackerError>,
+    ) -> Result<(), TrackerError> {
+        if !self.is_complete {
+            return Err(TrackerError::Lost);
+        }
+        step(self).inspect_err(|_| self.is_complete = false)
+    }
+
+    fn find_written(&mut self, pages: &mut PageSet, purpose: Purpose) -> Result<(), TrackerError> {
+        self.library.read(&mut self.dirty)?;
+        self.faults.add_mapped_to(&mut self.dirty)?;
+        self.working_set.exclude(&mut self.dirty);
+        pages.union_with(&self.dirty);
+        if purpose == Purpose::Capture || self.dirty.count() > UNPROTECTED_MAX_PAGES {
+            self.working_set.admit(&mut self.dirty);
+            std::mem::swap(&mut self.dirty, &mut self.rearming);
+        }
+        let mut next = 0;
+        while let Some(idle) = self.working_set.next_idle(next) {
+            next = idle.end;
+            self.rearming.insert(idle);
+        }
+        self.rearm()?;
+        self.working_set.compare(&self.ram, pages);
+        Ok(())
+    }
+
+    /// Makes both sources report the next write to the pages of `rearming`.
+    fn rearm(&mut self) -> Result<(), TrackerError> {
+        if self.rearming.is_empty() {
+            return Ok(());
+        }
+        self.rearm_requests += 1;
+        (self.rearming.runs()).try_for_each(|run| self.library.clear(run))?;
+        self.faults.take_mapped(&mut self.rearming);
+        let layout = self.faults.layout();
+        (self.rearming.runs().flat_map(|run| layout.spans(run)))
+            .try_for_each(|span| self.library.unmap(span.start..span.end))?;
+        self.rearming.clear();
+        self.library.finish()
+    }
+
+    /// Records that the caller captured `content` at byte `offset`.
+    pub(super) fn captured(&mut self, offset: usize, content: &[u8]) {
+        self.working_set.captured(offset, content);
+    }
+
+    /// Ages the working set.
+    pub(super) fn count_checkpoint(&mut self) {
+        self.working_set.tick();
+    }
+
+    /// See [`super::Tracker::take_write_faults`]. Faults that KVM resolves itself are not counted.
+    pub(super) fn take_write_faults(&self) -> WriteFaults {
+        self.faults.take_count()
+    }
+
+    /// See [`super::Tracker::counts`].
+    pub(super) fn counts(&self) -> Counts {
+        Counts {
+            hot_pages: 0,
+            compared_pages: self.working_set.count(),
+            protect_calls: self.rearm_requests,
+        }
+    }
+}
