@@ -60,6 +60,14 @@ KEMARI_SELFTEST_FIRMWARE:
     out_to 0xcfc, \value, %eax
 .endm
 
+# Maps or unmaps the RAM at 0xc8000. The first register is that of i440fx, and the second that of q35.
+.macro set_pam2 value
+    out_to 0xcf8, 0x80000058, %eax
+    out_to 0xcff, \value, %al
+    out_to 0xcf8, 0x80000090, %eax
+    out_to 0xcfe, \value, %al
+.endm
+
 # Prepares a legacy virtio device. Its MSI-X entry 0 interrupts vCPU 1.
 .macro prepare_virtio slot, ports, table, interrupt
     movzbl %cs:\slot, %esi
@@ -211,6 +219,7 @@ KEMARI_SELFTEST_FIRMWARE:
 
 # A round repeats the steps until the RTC has ticked.
 .Lround:
+    call .Lwrite_unusually
     mov .LHANDLED+.LRTC*4, %edi
 .Lsteps:
     cmpb ${IDLE}, .LLOAD
@@ -249,6 +258,25 @@ KEMARI_SELFTEST_FIRMWARE:
     or $.LVIDEO, %eax
     incl %fs:(%eax)
     ret
+
+# Writes two pages that only KVM's dirty log can report.
+.Lwrite_unusually:
+    cmpb $0, {UNUSUAL_WRITES}
+    je 1f
+    imul $0x1001, .LROUNDS, %di
+    and $0x7fff, %di
+    push $0x9000
+    pop %es
+    mov $0x80, %dx                  # this port reads as 0xff
+    insb
+    push $0xc800
+    pop %es
+    set_pam2 0x33
+    incb %es:(%di)
+    set_pam2 0
+    push $0
+    pop %es
+1:  ret
 
 # Verifies the sector that is next in turn, and then overwrites it. A read therefore finds a lost write and a write from the future.
 .Luse_disk:

@@ -28,6 +28,8 @@ pub const OMIT_IPI: usize = 0x581;
 pub const RTC_INDEX: usize = 0x582;
 /// Guest address of a byte that is set if the guest has found a video adapter.
 pub const HAS_VIDEO: usize = 0x583;
+/// Guest address of a byte. If it is set, each round also writes through KVM's emulator, and to a memory slot that is then deleted.
+pub const UNUSUAL_WRITES: usize = 0x590;
 /// The guest address from which only vCPU 0 writes, and rarely twice to the same page.
 pub const COLD_PAGES: usize = 16 << 20;
 
@@ -59,6 +61,7 @@ global_asm!(
     OMIT_IPI = const OMIT_IPI,
     RTC_INDEX = const RTC_INDEX,
     HAS_VIDEO = const HAS_VIDEO,
+    UNUSUAL_WRITES = const UNUSUAL_WRITES,
     COLD_PAGES = const COLD_PAGES,
     TSC_SHIFT = const TSC_SHIFT,
     SECTORS = const SECTORS,

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use kemari_selftest_guest::{
-    COLD_PAGES, HAS_VIDEO, INIT, Load, OMIT_IPI, Status, TIMER, TSC_SHIFT,
+    COLD_PAGES, HAS_VIDEO, INIT, Load, OMIT_IPI, Status, TIMER, TSC_SHIFT, UNUSUAL_WRITES,
 };
 use serde_json::Value;
 
@@ -57,6 +57,9 @@ pub(super) fn check(
     let is_kvm = platform.accel.accel == Accel::Kvm;
     let count = usize::try_from(START_TIME_MAX.as_millis() / test.start_time.as_millis().max(1));
     let count = count.unwrap_or(0).min(CHECKPOINTS_MAX).max(count_min);
+    if platform.tracker.kind == Kind::KvmLog {
+        test.guest.ram.copy_in(UNUSUAL_WRITES, &[1]);
+    }
     let mut replica = Replica::track(&mut test.guest, fault)?;
     if platform.tracker.kind == Kind::Compare {
         results.skip(Check::Tracker, "the compare tracker needs no userfaultfd");
