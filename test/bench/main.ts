@@ -2,7 +2,7 @@
 // npm run bench -- --agent [--quick] [--json] [--only NAME]: agent overhead.
 // npm run bench -- --cluster [--quick] [--json] [--only NAME]: failover and switchover downtime.
 // npm run bench -- --outage [--quick] [--json] [--only NAME] [--skip NAME] [--pacemaker 3.0]: the gap before and after kemari tune.
-// npm run bench -- --kvm [--quick] [--json] [--only NAME]: KVM events per checkpoint.
+// npm run bench -- --kvm [--quick] [--json] [--only NAME]: KVM events per checkpoint, and the pause with tracker=kvm-log.
 // npm run bench -- --versus [--quick] [--json] [--only NAME]: comparison with COLO and VirtualDomain.
 // npm run bench -- --density [--quick] [--json] [--only NAME]: the cost of idle VMs, and concurrent initial syncs.
 // npm run bench -- --site [--quick] [--json] [--only NAME]: slow and sparse disks, large guests and a distant secondary.

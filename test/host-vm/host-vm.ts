@@ -23,9 +23,9 @@ export function hasKvm(): boolean {
   return hasVirtualization(readFileSync('/proc/cpuinfo', 'utf8'));
 }
 
-/** The command line that runs `command` in the host VM. */
-export function inHostVm(command: readonly string[]): string[] {
-  return ['bash', join(PROJECT, 'test/host-vm/run.sh'), '--', ...command];
+/** The command line that runs `command` in the host VM. `options` are those of run.sh. */
+export function inHostVm(command: readonly string[], options: readonly string[] = []): string[] {
+  return ['bash', join(PROJECT, 'test/host-vm/run.sh'), ...options, '--', ...command];
 }
 
 /** The command line that runs a Rust test binary in the host VM. Append the binary's arguments. */

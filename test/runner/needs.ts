@@ -69,10 +69,11 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
       return withGuests(packages, ['build', ...images]);
     }
     case 'bench': {
+      // A guest of 2 GiB and its replica.
       if (args.includes('--kvm')) {
         return hasKvm()
-          ? withGuests([], ['build'])
-          : withGuests(HOST_VM.packages, ['build', ...HOST_VM.images], HOST_VM.memory_mib);
+          ? withGuests([], ['build'], 5000)
+          : withGuests(HOST_VM.packages, ['build', ...HOST_VM.images], 7000);
       }
       if (args.includes('--xen'))
         return withGuests(HOST_VM.packages, ['build', 'host-vm-xen'], HOST_VM.memory_mib);

@@ -1,14 +1,16 @@
-// npm run bench -- --kvm: counts the KVM and dirty-tracking events of each checkpoint.
+// npm run bench -- --kvm: counts the KVM and dirty-tracking events of each checkpoint, and compares the pauses of two trackers.
+import { pauseRow, type Pauses } from '../report/checkpoints.js';
 import type { Results } from '../report/results.js';
 import type { Settings } from '../settings.js';
-import type { KvmGuest } from './guest.js';
+import type { Testbed } from '../testbed/testbed.js';
+import { KVM_MACHINES, KvmGuest } from './guest.js';
 import type { Counts } from './trace.js';
 import { Tracer } from './tracer.js';
 
 export interface KvmBenchmark {
   readonly name: string;
   readonly title: string;
-  readonly run: (guest: KvmGuest, settings: Settings, results: Results) => Promise<void>;
+  readonly run: (testbed: Testbed, settings: Settings, results: Results) => Promise<void>;
 }
 
 type PerEpoch = Counts & { pages: number; packets: number };
@@ -17,6 +19,8 @@ const TITLES: Readonly<Record<keyof PerEpoch, string>> = {
   pages: 'pages sent',
   packets: 'packets released',
   write_protects: 'write-protect calls',
+  log_clears: 'clears of the dirty log',
+  minor_faults: 'minor faults',
   tlb_flushes: 'TLB flushes',
   scans: 'scans',
   nested_faults: 'nested page faults',
@@ -48,22 +52,48 @@ async function countPerEpoch(guest: KvmGuest, { kvm_epochs }: Settings): Promise
   }
 }
 
-async function measure(
-  label: string,
-  request: string,
-  ...[guest, settings, results]: Parameters<KvmBenchmark['run']>
-) {
-  const counts = await guest.underLoad(request, () => countPerEpoch(guest, settings));
-  for (const key of KEYS) results.record(`${label}: ${TITLES[key]}`, 'per checkpoint', [counts[key]]);
+/** The request of each load. The second writes the next 64 pages of 32 MiB. */
+const REQUESTS = { replies: 'pages 0', writes: 'pages 64' };
+
+async function recordEvents(
+  guest: KvmGuest,
+  load: keyof typeof REQUESTS,
+  settings: Settings,
+  results: Results,
+): Promise<PerEpoch> {
+  const counts = await guest.underLoad(REQUESTS[load], () => countPerEpoch(guest, settings));
+  const { accel, tracker } = await guest.status();
+  results.accel = accel;
+  for (const key of KEYS)
+    results.record(`${tracker}, ${load}: ${TITLES[key]}`, 'per checkpoint', [counts[key]]);
   return counts;
+}
+
+/** Returns the median pause in milliseconds, without tracing. */
+async function recordPause(
+  guest: KvmGuest,
+  label: string,
+  settings: Settings,
+  results: Results,
+): Promise<number> {
+  const rounds: Pauses[] = [];
+  await guest.underLoad(REQUESTS.replies, async () => {
+    await guest.advance('released_packets', settings.kvm_epochs);
+    while (rounds.length < settings.rounds) rounds.push(await guest.pauses(settings.kvm_epochs));
+  });
+  const row = pauseRow(label, rounds);
+  results.pauses.push(row);
+  return row.whole.p50_ms;
 }
 
 export const KVM: readonly KvmBenchmark[] = [
   {
     name: 'kvm-replies',
     title: 'events per checkpoint, one request at a time',
-    async run(guest, settings, results) {
-      const counts = await measure('replies', 'pages 0', guest, settings, results);
+    async run(testbed, settings, results) {
+      const counts = await KvmGuest.use(testbed, KVM_MACHINES.replies, (guest) =>
+        recordEvents(guest, 'replies', settings, results),
+      );
       results.figure('kvm_write_protects', counts.write_protects);
       results.figure('kvm_tlb_flushes', counts.tlb_flushes);
       results.figure('kvm_scans', counts.scans);
@@ -74,8 +104,30 @@ export const KVM: readonly KvmBenchmark[] = [
   {
     name: 'kvm-writes',
     title: 'events per checkpoint, each request writes the next 64 pages of 32 MiB',
-    async run(guest, settings, results) {
-      await measure('writes', 'pages 64', guest, settings, results);
+    async run(testbed, settings, results) {
+      await KvmGuest.use(testbed, KVM_MACHINES.writes, (guest) =>
+        recordEvents(guest, 'writes', settings, results),
+      );
+    },
+  },
+  {
+    name: 'kvm-log',
+    title: 'events and pauses with tracker=kvm-log',
+    async run(testbed, settings, results) {
+      const small_ms = await KvmGuest.use(testbed, KVM_MACHINES.log, async (guest) => {
+        const pause_ms = await recordPause(guest, 'kvm-log, 128 MiB', settings, results);
+        for (const load of ['replies', 'writes'] as const) await recordEvents(guest, load, settings, results);
+        return pause_ms;
+      });
+      const large_ms = await KvmGuest.use(testbed, KVM_MACHINES.large, (guest) =>
+        recordPause(guest, 'kvm-log, 2 GiB', settings, results),
+      );
+      results.figure('kvm_log_ram_ratio', large_ms / small_ms);
+      // This guest comes last, because it needs Linux 6.7.
+      const scan_ms = await KvmGuest.use(testbed, KVM_MACHINES.scan, (guest) =>
+        recordPause(guest, 'pagemap-scan, 128 MiB', settings, results),
+      );
+      results.figure('kvm_log_pause_ratio', small_ms / scan_ms);
     },
   },
 ];

@@ -10,19 +10,18 @@ import { compile } from '../load/compile.js';
 import type { Run } from '../run.js';
 import { BenchmarkRunner } from '../runner.js';
 import { PROGRAMS, type Testbed } from '../testbed/testbed.js';
-import { KvmGuest } from './guest.js';
 import { KVM } from './measure.js';
+
+/** The largest guest and its replica need 4 GiB, and five guests boot one after the other. */
+const HOST_VM_OPTIONS = ['--memory', '6144', '--timeout', '14400'];
 
 export async function measureKvm(testbed: Testbed, wanted: Arguments, reporter: Reporter): Promise<Run> {
   const runner = new BenchmarkRunner(reporter);
-  const guest = await reporter.wait('boot and protect a guest under KVM', KvmGuest.start(testbed));
-  const { accel, tracker } = await guest.status();
-  reporter.say(`dirty page tracker: ${tracker}`);
-  if (isInHostVm()) reporter.say('KVM runs nested in an emulated host, so only counts are reported');
+  if (isInHostVm())
+    reporter.say('KVM runs nested in an emulated host, so only counts and ratios are meaningful');
   for (const measure of KVM.filter(({ name }) => isWanted(wanted, name)))
-    await runner.make(measure, (results) => measure.run(guest, wanted.settings, results));
+    await runner.make(measure, (results) => measure.run(testbed, wanted.settings, results));
   const { results, failures } = runner;
-  results.accel = accel;
   return { results, failures };
 }
 
@@ -35,7 +34,7 @@ export async function rerunInHostVm(script: string, args: readonly string[]): Pr
   const node = join(folder, 'node');
   await mkdir(folder, { recursive: true });
   await Promise.all([copyFile(process.execPath, node), ...PROGRAMS.map((name) => compile(name, folder))]);
-  const [file = '', ...rest] = inHostVm([node, script, ...args]);
+  const [file = '', ...rest] = inHostVm([node, script, ...args], HOST_VM_OPTIONS);
   const env = { KEMARI_BENCH_PROGRAMS: folder };
   const { exitCode } = await execa(file, rest, { env, stdio: 'inherit', reject: false });
   return exitCode ?? 1;

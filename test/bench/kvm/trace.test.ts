@@ -13,11 +13,13 @@ const returned = line(QEMU, 'sys_ioctl -> 0x0');
 test('counts each kind of event', () => {
   const lines = [
     ...[ioctl(ENGINE, 'c0606610'), ioctl(ENGINE, 'c018aa06'), ioctl(ENGINE, 'ffffffffc018aa06')],
+    ...[ioctl(ENGINE, 'c020aa07'), ioctl(QEMU, 'c018aec0')],
     line(ENGINE, 'kemari_flush: (kvm_flush_remote_tlbs+0x0/0x50 [kvm])'),
     line(VCPU, 'kvm_page_fault: vcpu 0 rip 0xffffffff81000000 address 0x1000 error_code 0x100000006'),
   ];
-  expect(countEvents(header(5, 5) + lines.join(''))).toEqual({
+  expect(countEvents(header(7, 7) + lines.join(''))).toEqual({
     ...{ write_protects: 2, tlb_flushes: 1, scans: 1, nested_faults: 1, srcu_ioctls: 0 },
+    ...{ log_clears: 1, minor_faults: 1 },
   });
 });
 

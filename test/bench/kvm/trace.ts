@@ -3,6 +3,10 @@
 export interface Counts {
   /** UFFDIO_WRITEPROTECT ioctls. */
   write_protects: number;
+  /** KVM_CLEAR_DIRTY_LOG ioctls. */
+  log_clears: number;
+  /** UFFDIO_CONTINUE ioctls. */
+  minor_faults: number;
   /** Calls of kvm_flush_remote_tlbs(). */
   tlb_flushes: number;
   /** PAGEMAP_SCAN ioctls. */
@@ -19,6 +23,8 @@ export const FLUSH_PROBE = 'kemari_flush';
 
 /** The type and number of an ioctl are the low 16 bits of its request. */
 const UFFDIO_WRITEPROTECT = 0xaa06;
+const UFFDIO_CONTINUE = 0xaa07;
+const KVM_CLEAR_DIRTY_LOG = 0xaec0;
 const PAGEMAP_SCAN = 0x6610;
 const KVM_TYPE = 0xae;
 
@@ -33,7 +39,15 @@ export function countEvents(trace: string): Counts {
       `the trace buffer kept ${kept ?? '?'} of ${written ?? '?'} events; stop other VMs on this host`,
     );
   }
-  const counts = { write_protects: 0, tlb_flushes: 0, scans: 0, nested_faults: 0, srcu_ioctls: 0 };
+  const counts = {
+    write_protects: 0,
+    log_clears: 0,
+    minor_faults: 0,
+    tlb_flushes: 0,
+    scans: 0,
+    nested_faults: 0,
+    srcu_ioctls: 0,
+  };
   /** The threads inside a KVM ioctl that has not waited yet. */
   const inKvmIoctl = new Set<string>();
   for (const [, thread = '', event, fields = ''] of trace.matchAll(EVENT)) {
@@ -44,6 +58,8 @@ export function countEvents(trace: string): Counts {
       // The return from an ioctl has no `cmd` field.
       const request = parseInt(/cmd: (\w+)/.exec(fields)?.[1]?.slice(-4) ?? '0', 16);
       if (request === UFFDIO_WRITEPROTECT) counts.write_protects += 1;
+      if (request === KVM_CLEAR_DIRTY_LOG) counts.log_clears += 1;
+      if (request === UFFDIO_CONTINUE) counts.minor_faults += 1;
       if (request === PAGEMAP_SCAN) counts.scans += 1;
       if (request >> 8 === KVM_TYPE) inKvmIoctl.add(thread);
       else inKvmIoctl.delete(thread);

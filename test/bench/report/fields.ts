@@ -75,6 +75,8 @@ export const FIELD_NAMES = [
   'kvm_scans',
   'kvm_nested_faults',
   'kvm_srcu_ioctls',
+  'kvm_log_ram_ratio',
+  'kvm_log_pause_ratio',
   'failover_three_nodes_ratio',
   ...DENSITY_FIELD_NAMES,
   ...OUTAGE_FIELD_NAMES,
@@ -302,6 +304,24 @@ export const FIELDS: readonly Field[] = [
   { name: 'kvm_scans', title: 'scans', ...PER_KVM_CHECKPOINT },
   { name: 'kvm_nested_faults', title: 'nested page faults', ...PER_KVM_CHECKPOINT, target: { most: 66 } },
   { name: 'kvm_srcu_ioctls', title: 'ioctls that wait for SRCU', ...PER_KVM_CHECKPOINT, target: { most: 0 } },
+  {
+    ...{
+      name: 'kvm_log_ram_ratio',
+      title: 'pause with kvm-log, 2 GiB',
+      unit: '× 128 MiB',
+      measure: 'kvm-log',
+    },
+    target: { most: 1.5 },
+  },
+  {
+    ...{
+      name: 'kvm_log_pause_ratio',
+      title: 'pause with kvm-log',
+      unit: '× pagemap-scan',
+      measure: 'kvm-log',
+    },
+    target: { most: 1.3 },
+  },
   {
     name: 'failover_three_nodes_ratio',
     title: 'failover with three nodes, p50',

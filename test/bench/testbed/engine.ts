@@ -161,7 +161,7 @@ export class BenchEngine {
       `the engine on ${this.host} to exit`,
       async () =>
         (await this.#testbed.host(this.host).exec(['kill', '-0', String(this.#pid)])).exit_code !== 0,
-      { timeout_ms: 20_000, interval_ms: 10 },
+      { timeout_ms: 20_000 * SLOWDOWN, interval_ms: 10 * SLOWDOWN },
     );
   }
 }
