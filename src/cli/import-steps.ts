@@ -1,11 +1,12 @@
 // The instructions that kemari import prints for an accepted domain.
 import { stat } from 'node:fs/promises';
 import { shellWord } from '../common/shell-word.js';
-import { creationCommand } from '../config/disk-location.js';
+import { creationCommand, locationOf, privateCreationCommand } from '../config/disk-location.js';
 import { isDrbdPath, nameOfSource } from '../domain/disk-source.js';
 import type { Allowed } from '../domain/read-domain.js';
 import { SECRETS_DIR } from '../domain/secret.js';
 import type { Disk, Vm } from '../domain/vm.js';
+import { readDiskFacts } from '../host/disk-facts.js';
 import { isLocalFileSystem, isOnDrbd, mountContaining } from '../host/mounts.js';
 
 export interface Imported {
@@ -36,8 +37,15 @@ async function storageOf({ source, read_only }: Disk): Promise<Storage> {
   return isLocal ? 'local' : 'other';
 }
 
-function adviceFor(disk: Disk, storage: Storage): string {
-  const { source, format, encryption, backing } = disk;
+async function blankImageAdvice(disk: Disk, path: string): Promise<string> {
+  const facts = await readDiskFacts(locationOf(disk)).catch(() => undefined);
+  return facts
+    ? `Unless the other node has a copy, create a blank image there:\n  ${privateCreationCommand(disk, path, facts.bytes)}`
+    : `On the other node, create a blank ${disk.format} image of the same virtual size at that path.`;
+}
+
+async function adviceFor(disk: Disk, storage: Storage): Promise<string> {
+  const { source, encryption, backing } = disk;
   const name = nameOfSource(source);
   switch (storage) {
     case 'drbd':
@@ -47,7 +55,7 @@ function adviceFor(disk: Disk, storage: Storage): string {
         return `${name} is on a local file system. After the shutdown, copy it to that path on the other node.`;
       if (encryption)
         return `${name} is on a local file system. On the other node, copy the secret and create a blank image of the same virtual size: ${creationCommand(disk, name, 'SIZE')}`;
-      return `${name} is on a local file system. On the other node, create a blank ${format} image of the same virtual size at that path.`;
+      return `${name} is on a local file system. ${await blankImageAdvice(disk, name)}`;
     case 'other':
       return `Both nodes must reach the same disk at ${name}, or have a copy each (disk_mode=replicated).`;
   }
@@ -108,7 +116,7 @@ export async function nextSteps({
     ...bases,
   ]);
   return [
-    ...disks.map(({ disk, storage }) => adviceFor(disk, storage)),
+    ...(await Promise.all(disks.map(({ disk, storage }) => adviceFor(disk, storage)))),
     ...vm.disks.flatMap(lockAdviceFor),
     ...[...files].filter((file) => file !== undefined).map((file) => `Both nodes need an identical ${file}.`),
     ...(vm.tpm

@@ -1,4 +1,5 @@
 // Describes a disk to qemu-img. The engine describes it to qemu-storage-daemon in the same way; see blockdev.rs.
+import { dirname } from 'node:path';
 import { shellWord } from '../common/shell-word.js';
 import {
   formatServer,
@@ -89,4 +90,9 @@ export function creationArguments({ format, encryption }: Image): string[] {
 /** The shell command that creates a blank image. */
 export function creationCommand(image: Image, path: string, size: string): string {
   return ['qemu-img', ...creationArguments(image), path, size].map(shellWord).join(' ');
+}
+
+/** Like `creationCommand`, for a host that may lack the directory. Only root can read the image. */
+export function privateCreationCommand(image: Image, path: string, bytes: number): string {
+  return `mkdir -p ${shellWord(dirname(path))} && (umask 077; ${creationCommand(image, path, String(bytes))})`;
 }

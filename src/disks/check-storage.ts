@@ -2,10 +2,9 @@
 import { lstat, readdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { AgentError } from '../common/error.js';
-import { shellWord } from '../common/shell-word.js';
 import { descendants, type Element } from '../common/xml.js';
 import { isDevice } from '../config/device-store.js';
-import { creationCommand } from '../config/disk-location.js';
+import { privateCreationCommand } from '../config/disk-location.js';
 import { fstabMountPoints, mountContaining, resolvePath } from '../host/mounts.js';
 import { pairsOf } from '../pacemaker/resources.js';
 import { cib } from '../pacemaker/tools.js';
@@ -94,7 +93,7 @@ export async function checkStorage(
     const remedy = 'mount it, or remove it from /etc/fstab and the Filesystem resources';
     throw new AgentError('refused', `${directory} holds ${file}, but is not mounted: ${remedy}`);
   }
-  const create = `mkdir -p ${shellWord(dirname(path))} && (umask 077; ${creationCommand(disk, path, String(bytes))})`;
+  const create = privateCreationCommand(disk, path, bytes);
   const message = `${file} is missing, and nothing is mounted on ${directory}: mount the storage, or create the image there: ${create}`;
   throw new AgentError('refused', message);
 }

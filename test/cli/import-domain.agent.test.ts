@@ -96,6 +96,21 @@ test('import proposes replication for an image on a local file system', async ()
   expect(stdout).toMatch(/pcs resource create .* disk_mode=vda:replicated /);
 });
 
+test.for(['raw', 'qcow2'])('import prints a command that creates a blank %s image', async (format) => {
+  const { host, run } = await importer('');
+  const image = join(host.folder, 'my images', 'vda.img');
+  await mkdir(dirname(image));
+  await execa('qemu-img', ['create', '-f', format, image, '20G']);
+  const domain = domainText('machine-alias').replace('/srv/kemari/vm2.img', image);
+  await writeFile(host.config, domain.replace("type='raw'", `type='${format}'`));
+  const command = /^ {2}(mkdir .*)$/m.exec((await run()).stdout)?.[1] ?? '';
+  await rm(dirname(image), { recursive: true });
+  await execa('sh', ['-ec', command]);
+  const { stdout } = await execa('qemu-img', ['info', '--output=json', image]);
+  expect(JSON.parse(stdout)).toMatchObject({ format, 'virtual-size': 20 * 2 ** 30 });
+  expect((await stat(image)).mode & 0o777).toBe(0o600);
+});
+
 test('import quotes paths for the shell and prints a valid resource id', async () => {
   const host = await Host.create();
   const input = join(host.folder, 'nine.xml');
