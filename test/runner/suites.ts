@@ -50,7 +50,7 @@ export interface Suite {
   readonly kvm?: KvmOptions;
   /** Runs the QEMU tests in dom0 of the Xen host VM. */
   readonly xen?: boolean;
-  /** Makes a change of the manual outdate the suite's stored result. */
+  /** The suite packages or reads the manual, so a change of the manual outdates its stored result. */
   readonly ships_manual?: boolean;
 }
 
@@ -373,6 +373,19 @@ export const LONG_SUITES: readonly Suite[] = [
     description: 'The .deb, the .rpm, npm install -g, and builds on Node.js 22 and 24',
     packages: [...CLUSTER, 'dpkg-dev', 'rpm', 'lintian', 'rpmlint', 'git', 'libxen-dev'],
     vitest: [scenarios('packages')],
+    ships_manual: true,
+  },
+  {
+    name: 'tutorial',
+    description: 'The commands of "Getting started" on new hosts, from the packages to the return to libvirt',
+    packages: [
+      ...[...CLUSTER, ...QUORUM_DEVICE, 'dpkg-dev', 'ifupdown', 'bridge-utils', 'iputils-ping'],
+      ...['libvirt-daemon', 'libvirt-daemon-driver-qemu', 'libvirt-clients', 'virtinst', 'qemu-utils'],
+      ...['debootstrap', 'e2fsprogs', 'fdisk', 'dosfstools', 'mtools', 'openssh-client', 'openssh-server'],
+    ],
+    images: ['guest-libvirt'],
+    memory_mib: 4600,
+    vitest: [scenarios('tutorial')],
     ships_manual: true,
   },
   {

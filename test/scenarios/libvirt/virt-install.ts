@@ -22,12 +22,12 @@ export interface LibvirtGuest {
 }
 
 /** All devices except the disk and the NIC are virt-install's defaults. */
-function virtInstallCommand(firmware: Firmware): string[] {
+export function virtInstallCommand(firmware: Firmware, disk: string): string[] {
   return [
     ...['virt-install', '--connect', LIBVIRT_URI, '--virt-type', 'qemu', '--name', RESOURCE],
     // Debian 12's osinfo-db has no entry for Debian 12.
     ...['--osinfo', 'debian11', '--memory', '512', '--vcpus', '1', '--import', '--noautoconsole'],
-    ...['--disk', DISK, '--network', `bridge=br0,mac=${guestEthernetAddress(1)}`],
+    ...['--disk', disk, '--network', `bridge=br0,mac=${guestEthernetAddress(1)}`],
     // With UEFI, virt-install adds a TPM if swtpm is installed.
     ...(firmware === 'UEFI' ? ['--boot', 'uefi'] : []),
   ];
@@ -37,7 +37,7 @@ export async function runUnderLibvirt(lab: Lab, firmware: Firmware): Promise<Lib
   const host = lab.node(LIBVIRT_NODE);
   await host.run(['cp', '/run/project/cache/guest-libvirt/disk.qcow2', DISK]);
   await startLibvirtd(host);
-  await host.run(virtInstallCommand(firmware));
+  await host.run(virtInstallCommand(firmware, DISK));
   await waitForBoot(lab);
   if (firmware === 'UEFI') await createBootEntry(lab, 'under-libvirt');
   const inventory = await readInventory(lab);
