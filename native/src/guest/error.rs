@@ -79,7 +79,7 @@ pub enum GuestError {
     CpuFeatures(String),
     /// A further QEMU's fingerprint differs from the first one's in these properties.
     #[error(
-        "QEMU or a boot file has changed since the instance on this node started ({0}); while the guest is protected, put the node in standby and back"
+        "QEMU or a boot file has changed since the instance on that node started ({0}); while the guest is protected, put that node in standby and back"
     )]
     Replaced(String),
     /// QEMU has exited.

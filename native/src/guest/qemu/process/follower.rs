@@ -140,7 +140,8 @@ fn explain(error: &GuestError) -> Unmatched {
         let detail = "not enough memory for a second copy of the guest's RAM: free some";
         return Unmatched::because(Reason::Memory, detail);
     }
-    let detail = format!("the follower did not start: {}", report::chain(error));
+    let cause = report::chain(error);
+    let detail = format!("the follower did not start on the secondary: {cause}");
     Unmatched::because(Reason::Failed, detail)
 }
 
