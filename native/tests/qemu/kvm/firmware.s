@@ -111,3 +111,8 @@ KEMARI_TEST_FIRMWARE:
 .org KEMARI_TEST_FIRMWARE + 0x10000
 .code64
 .popsection
+# The compiler may assemble other files in the same unit.
+.purgem port_byte
+.purgem port_long
+.purgem pci_config
+.purgem start_virtio

@@ -140,3 +140,8 @@ KEMARI_WRITER_FIRMWARE:
 .org KEMARI_WRITER_FIRMWARE + 0x10000
 .code64
 .popsection
+# The compiler may assemble other files in the same unit.
+.purgem port_long
+.purgem pci_config
+.purgem send_ipi
+.purgem next_byte
