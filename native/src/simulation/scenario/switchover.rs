@@ -1,4 +1,4 @@
-//! Crashes the target at every step of a switchover.
+//! Disturbs a switchover at every step.
 
 use std::time::Duration;
 
@@ -7,11 +7,10 @@ use super::{Cluster, FaultRates, Scenario, State, World};
 /// Upper bound on the steps of a switchover.
 const STEPS_MAX: usize = 2000;
 
-/// Returns a fault-free two-node scenario with a protected guest, and its primary.
-fn protected() -> (Scenario, usize) {
-    let world = World::new(2, false);
+fn fault_free(seed: u64) -> Scenario {
+    let world = World::new(seed, false);
     world.fault_free.set(true);
-    let mut scenario = Scenario {
+    Scenario {
         fault_rates: FaultRates {
             crash: usize::MAX,
             network: usize::MAX,
@@ -22,7 +21,12 @@ fn protected() -> (Scenario, usize) {
         tampering: None,
         cluster: Cluster::new(&world),
         world,
-    };
+    }
+}
+
+/// Returns a fault-free two-node scenario with a protected guest, and its primary.
+fn protected() -> (Scenario, usize) {
+    let mut scenario = fault_free(2);
     while !scenario.is_healthy() {
         scenario.round();
     }
@@ -80,4 +84,36 @@ fn source_keeps_a_copy_if_the_target_crashes_at_any_step() {
         }
     }
     panic!("the switchover did not finish within {STEPS_MAX} steps");
+}
+
+#[test]
+fn guest_survives_a_demote_deadline_at_any_step_of_the_initial_sync() {
+    let mut parked = 0;
+    for seed in (0..32).step_by(2) {
+        for rounds in 0..STEPS_MAX {
+            let mut scenario = fault_free(seed);
+            while scenario.cluster.primary().is_none() {
+                scenario.round();
+            }
+            (0..rounds).for_each(|_| scenario.round());
+            if scenario.is_healthy() {
+                break;
+            }
+            let (owner, _) = scenario.cluster.primary().expect("a primary exists");
+            scenario.cluster.hand_over(owner, 0, false);
+            for _ in 0..50 {
+                scenario.cluster.step(owner);
+                scenario.world.network.borrow_mut().deliver_all();
+                scenario.cluster.step(1 - owner);
+                scenario.world.pass(Duration::from_millis(2));
+            }
+            let states = [owner, 1 - owner].map(|node| scenario.cluster.state(node));
+            parked += usize::from(states[0] == Some(State::Parked));
+            assert!(
+                matches!(states, [Some(State::Parked), _] | [_, Some(State::InSync)]),
+                "seed {seed}: a deadline after {rounds} rounds lost the guest ({states:?})"
+            );
+        }
+    }
+    assert!(parked > 0, "no deadline expired during an initial sync");
 }

@@ -29,7 +29,7 @@ pub enum Action {
     Wait,
     /// Offer the guest to the secondary.
     Offer,
-    /// Close the link, because the offer has no answer in time.
+    /// Close the link, because the offer or the first checkpoint has no answer in time.
     CloseLink,
     /// The secondary has the guest.
     HandOver,
@@ -119,6 +119,8 @@ impl<P: Ports> Demotion<P> {
         may_offer: bool,
     ) -> Action {
         let late = engine.now() >= self.deadline;
+        // The end of the link returns the primary to solo mode, unless the first checkpoint has been sent.
+        let may_be_only_copy = peer.link().is_some() && !peer.is_confirmed();
         match (self.stage, output.mode()) {
             (Stage::Accepted, _) => Action::HandOver,
             // The secondary has every acknowledged epoch, and no later output was released. Only the secondary may
@@ -128,6 +130,7 @@ impl<P: Ports> Demotion<P> {
                 Action::Park
             }
             (Stage::Offered, _) if late => Action::CloseLink,
+            (Stage::Waiting, Mode::Replicated) if late && may_be_only_copy => Action::CloseLink,
             (Stage::Waiting, Mode::Replicated) if late => Action::Discard,
             (Stage::Waiting, Mode::Replicated) if may_offer => Action::Offer,
             _ => Action::Wait,
