@@ -64,8 +64,7 @@ export class KvmGuest {
       await guest.#protect(spec.machine.console_log, await specOn(machine, 'n2', testbed.run));
       return await work(guest);
     } finally {
-      await guest.#secondary?.kill();
-      await guest.#primary.kill();
+      await Promise.allSettled([guest.#secondary?.kill(), guest.#primary.kill()]);
     }
   }
 
