@@ -31,6 +31,7 @@ KEMARI_SELFTEST_FIRMWARE:
 .set .LWRITE_BUFFER, 0x800
 .set .LLAST_WRITES, 0xa00           # one number for each sector
 .set .LPVCLOCK, 0x1000              # only KVM writes to this page
+.set .LSTEAL_TIME, 0x6000           # and to this one
 .set .LPACKET, 0x2000               # virtio header, then the frame
 .set .LETHERNET, .LPACKET+10
 .set .LIP, .LETHERNET+14
@@ -39,6 +40,7 @@ KEMARI_SELFTEST_FIRMWARE:
 .set .LDISK_RING, 0x8000
 .set .LRX_RING, 0x10000
 .set .LTX_RING, 0x18000
+.set .LSMI_ENTRY, 0x38000
 .set .LUSED, 0x1000                 # from the available index to the used index, with 256 to 1,024 descriptors
 .set .LHOT_PAGES, 0x100000
 .set .LREAD_BUFFERS, 0x800000       # only QEMU writes to these 8 MiB
@@ -259,7 +261,7 @@ KEMARI_SELFTEST_FIRMWARE:
     incl %fs:(%eax)
     ret
 
-# Writes two pages that only KVM's dirty log can report.
+# Writes pages that only KVM's dirty log can report.
 .Lwrite_unusually:
     cmpb $0, {UNUSUAL_WRITES}
     je 1f
@@ -276,6 +278,16 @@ KEMARI_SELFTEST_FIRMWARE:
     set_pam2 0
     push $0
     pop %es
+    xor %edx, %edx
+    mov $0x4b564d03, %ecx           # MSR_KVM_STEAL_TIME; each write updates the page
+    mov $(.LSTEAL_TIME+1), %eax
+    wrmsr
+    cmpb $0, {SENDS_SMI}
+    je 1f
+    mov $.LSMI_ENTRY, %ebx
+    movl $0x0006fe2e, %fs:(%ebx)    # incb %cs:0x9000; rsm
+    movl $0x90aa0f90, %fs:4(%ebx)
+    apic 0x30, 0x4200               # an SMI to this vCPU
 1:  ret
 
 # Verifies the sector that is next in turn, and then overwrites it. A read therefore finds a lost write and a write from the future.

@@ -28,8 +28,11 @@ pub const OMIT_IPI: usize = 0x581;
 pub const RTC_INDEX: usize = 0x582;
 /// Guest address of a byte that is set if the guest has found a video adapter.
 pub const HAS_VIDEO: usize = 0x583;
-/// Guest address of a byte. If it is set, each round also writes through KVM's emulator, and to a memory slot that is then deleted.
+/// Guest address of a byte. If it is set, each round also writes through KVM's emulator and to a memory slot that is then deleted.
+/// KVM then updates the steal time too.
 pub const UNUSUAL_WRITES: usize = 0x590;
+/// Guest address of a byte. If it and [`UNUSUAL_WRITES`] are set, each round also writes in system management mode.
+pub const SENDS_SMI: usize = 0x591;
 /// The guest address from which only vCPU 0 writes, and rarely twice to the same page.
 pub const COLD_PAGES: usize = 16 << 20;
 
@@ -62,6 +65,7 @@ global_asm!(
     RTC_INDEX = const RTC_INDEX,
     HAS_VIDEO = const HAS_VIDEO,
     UNUSUAL_WRITES = const UNUSUAL_WRITES,
+    SENDS_SMI = const SENDS_SMI,
     COLD_PAGES = const COLD_PAGES,
     TSC_SHIFT = const TSC_SHIFT,
     SECTORS = const SECTORS,

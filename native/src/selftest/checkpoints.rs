@@ -6,9 +6,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use kemari_selftest_guest::{
-    COLD_PAGES, HAS_VIDEO, INIT, Load, OMIT_IPI, Status, TIMER, TSC_SHIFT, UNUSUAL_WRITES,
+    COLD_PAGES, HAS_VIDEO, INIT, Load, OMIT_IPI, SENDS_SMI, Status, TIMER, TSC_SHIFT,
+    UNUSUAL_WRITES,
 };
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::fault::Fault;
 use super::results::{Blame, Check, Outcome, Results};
@@ -58,6 +59,10 @@ pub(super) fn check(
     let count = usize::try_from(START_TIME_MAX.as_millis() / test.start_time.as_millis().max(1));
     let count = count.unwrap_or(0).min(CHECKPOINTS_MAX).max(count_min);
     if platform.tracker.kind == Kind::KvmLog {
+        // A KVM without system management mode ignores an SMI.
+        let property = json!({"path": "/machine", "property": "smm"});
+        let smm = (test.guest.monitor.execute("qom-get", &property)).blame(Check::Qmp)?;
+        test.guest.ram.copy_in(SENDS_SMI, &[u8::from(smm != "off")]);
         test.guest.ram.copy_in(UNUSUAL_WRITES, &[1]);
     }
     let mut replica = Replica::track(&mut test.guest, fault)?;
