@@ -1,11 +1,12 @@
 // Scripts, configurations and stored files of each release keep working. Other tests cover the JSON output (demo/verify.ts
-// and the suite upgrade), the metrics, the backups and the disk bitmaps.
+// and the suite upgrade), the metrics, the backups, the sync key and the engine's files.
 import { DOMParser } from '@xmldom/xmldom';
 import * as v from 'valibot';
 import { describe, expect, test } from 'vitest';
 import manifest from '../package.json' with { type: 'json' };
+import { diskCheckAttribute } from '../src/actions/offline/check-disks.js';
 import { commands } from '../src/cli/commands.js';
-import { pathsOf } from '../src/common/paths.js';
+import { pathsOf, type ResourcePaths } from '../src/common/paths.js';
 import { outdatedAttribute, requestAttribute } from '../src/fencing/outdate-token.js';
 import {
   lastFailureAttribute,
@@ -18,14 +19,32 @@ import { metadataXml } from '../src/pacemaker/metadata.js';
 import { SYNC_ADDRESS_ATTRIBUTE } from '../src/pacemaker/sync-address.js';
 import { PORT_RESERVATION } from '../src/pacemaker/sync-ports.js';
 import { inconsistencyAttribute, nodeStateAttribute, scoreAttribute } from '../src/state/attribute.js';
+import { readChangedMedia } from '../src/state/changed-media.js';
 import { DurableStore } from '../src/state/durable-state.js';
+import { readForcedBoot } from '../src/state/forced-boot.js';
+import { readSettingsRecord } from '../src/state/settings-record.js';
+import {
+  adviceAttribute,
+  candidateAttribute,
+  forcedBootAttribute,
+} from '../src/supervisor/boot/attributes.js';
 import { thawAttribute } from '../src/supervisor/freeze/thaw-reminder.js';
-import { endpointAttribute } from '../src/supervisor/settings/peer-settings.js';
+import { endpointAttribute, settingsAttribute } from '../src/supervisor/settings/peer-settings.js';
 import { RELEASES, lostFields, released, releasedPath } from './fixtures/released.js';
 
-test.for(['n1', 'n2'])('the released state.json of %s loads', async (node) => {
-  const store = new DurableStore(pathsOf(node, { KEMARI_STATE_DIR: releasedPath('0.1.0') }));
-  expect(await store.load()).toEqual(JSON.parse(released('0.1.0', `${node}/state.json`)));
+const readState = (paths: ResourcePaths) => new DurableStore(paths).load();
+
+test.for([
+  ['0.1.0', 'n1', 'state.json', readState],
+  ['0.1.0', 'n2', 'state.json', readState],
+  ['0.3.0', 'n1', 'state.json', readState],
+  ['0.3.0', 'n2', 'state.json', readState],
+  ['0.3.0', 'n2', 'settings.json', ({ state_dir }: ResourcePaths) => readSettingsRecord(state_dir)],
+  ['0.3.0', 'n2', 'media.json', readChangedMedia],
+  ['0.3.0', 'n2', 'forced-boot.json', readForcedBoot],
+] as const)('release %s: %s/%s loads with all its fields', async ([release, node, file, read]) => {
+  const paths = pathsOf(node, { KEMARI_STATE_DIR: releasedPath(release) });
+  expect(await read(paths)).toEqual(JSON.parse(released(release, `${node}/${file}`)));
 });
 
 const releasedCommands = v.array(
@@ -103,14 +122,19 @@ test('the node attributes and the fencing constraint keep their names', () => {
   const names = {
     'kemari-vm1': statusAttribute,
     'kemari-vm1-disk': nodeStateAttribute,
+    'kemari-advice-vm1': (resource: string) => adviceAttribute.name(resource),
     'kemari-ask-vm1': requestAttribute,
+    'kemari-candidate-vm1': (resource: string) => candidateAttribute.name(resource),
+    'kemari-check-vm1': diskCheckAttribute,
     'kemari-claim-vm1': constraintId,
     'kemari-endpoint-vm1': endpointAttribute,
     'kemari-failure-vm1': lastFailureAttribute,
+    'kemari-forced-vm1': (resource: string) => forcedBootAttribute.name(resource),
     'kemari-generation-vm1': generationAttribute,
     'kemari-inconsistent-vm1': inconsistencyAttribute,
     'kemari-outdated-vm1': outdatedAttribute,
     'kemari-protection-vm1': protectionAttribute,
+    'kemari-settings-vm1': settingsAttribute,
     'kemari-thaw-vm1': thawAttribute,
     'master-vm1': scoreAttribute,
   };
@@ -122,6 +146,7 @@ test('every released npm script and executable exists', () => {
   const scripts = [
     ...['bench', 'chaos', 'build', 'build:ts', 'build:native', 'demo', 'fuzz', 'lint'],
     ...['package', 'prepack', 'prepare', 'test', 'test:fast', 'test:long', 'test:unit'],
+    ...['build:xen', 'package:xen'],
   ];
   expect(Object.keys(manifest.scripts)).toEqual(expect.arrayContaining(scripts));
   expect(Object.keys(manifest.bin)).toEqual(expect.arrayContaining(['kemari', 'kemari-install-agent']));

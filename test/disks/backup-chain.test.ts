@@ -20,6 +20,7 @@ import { BackupDirectory } from '../../src/disks/backup-directory.js';
 import { sha256 } from '../../src/disks/checksum.js';
 import { readManifest } from '../../src/disks/manifest.js';
 import { StoredBackup } from '../../src/disks/stored-backup.js';
+import { releasedPath } from '../fixtures/released.js';
 
 const MIB = 1 << 20;
 const [VM, A, B, C] = [randomUUID(), randomUUID(), randomUUID(), randomUUID()];
@@ -91,6 +92,27 @@ test('a chain is restored, and only its overlays have the version that release 0
   await execa('qemu-img', ['compare', path('c/vda.qcow2'), path('flat')]);
   expect(await readManifest(path('a'))).toMatchObject({ version: 1 });
   expect(await readManifest(path('c'))).toMatchObject({ version: 2, base: '../b' });
+});
+
+test('a chain of release 0.3.0 is restored', async () => {
+  await execa('tar', ['-xzf', releasedPath('0.3.0', 'backups.tar.gz'), '-C', root]);
+  for (const name of ['full', 'incremental'])
+    expect(await readManifest(path(name))).toEqual(
+      JSON.parse(await readFile(path(`${name}/backup.json`), 'utf8')),
+    );
+  const backup = await StoredBackup.open(path('incremental'));
+  try {
+    await backup.verify(['vda', 'tpm'], signal, report);
+    for (const disk of ['vda', 'tpm'])
+      await execa('qemu-img', ['convert', backup.image(disk).source, path(disk)]);
+  } finally {
+    await backup.close();
+  }
+  expect(warnings).toEqual([]);
+  expect(sha256(await readFile(path('vda')))).toBe(
+    'a42f96542940f3160fc913cbc199d0b146e5d1ba4af114af0ec47a50108cd48b',
+  );
+  await execa('qemu-img', ['compare', path('incremental/tpm.qcow2'), path('tpm')]);
 });
 
 test.each<[string, () => Promise<unknown>]>([

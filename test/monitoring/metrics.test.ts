@@ -32,19 +32,22 @@ test('an engine of release 0.1.0 has no samples for the newer counters', async (
   expect(lines.filter((line) => line.startsWith('kemari_pause'))).toEqual([]);
 });
 
-test('every metric of release 0.2.0 keeps its type and its labels', async () => {
-  const [status] = JSON.parse(released('0.2.0', 'status-primary.json')) as [
-    typeof reply & { protection: Protection },
-  ];
-  const local = { ...localInstanceOf(status), read_at_ms: 0 };
-  const vms = [{ resource: 'vm1', protection: status.protection, local, is_local: true }];
-  const withoutValues = (text: string) => text.match(/^(?:# TYPE .*|kemari_\S+)/gm) ?? [];
-  const before = withoutValues(released('0.2.0', 'metrics.txt'));
-  expect(before).toContain('kemari_engine_up{vm="vm1"}');
-  expect(withoutValues(await formatMetrics({ cluster: 'down', vms }))).toEqual(
-    expect.arrayContaining(before),
-  );
-});
+test.for(['0.2.0', '0.3.0'] as const)(
+  'every metric of release %s keeps its type and its labels',
+  async (release) => {
+    const [status] = JSON.parse(released(release, 'status-primary.json')) as [
+      typeof reply & { protection: Protection },
+    ];
+    const local = { ...localInstanceOf(status), read_at_ms: 0 };
+    const vms = [{ resource: 'vm1', protection: status.protection, local, is_local: true }];
+    const withoutValues = (text: string) => text.match(/^(?:# TYPE .*|kemari_\S+)/gm) ?? [];
+    const before = withoutValues(released(release, 'metrics.txt'));
+    expect(before).toContain('kemari_engine_up{vm="vm1"}');
+    expect(withoutValues(await formatMetrics({ cluster: 'down', vms }))).toEqual(
+      expect.arrayContaining(before),
+    );
+  },
+);
 
 test('only a VM with a witness has its metrics', async () => {
   expect(await metricsOf(reply.engine)).not.toMatch(/witness|failover/);
