@@ -400,7 +400,7 @@ export const LONG_SUITES: readonly Suite[] = [
   {
     name: 'upgrade',
     description: 'Updates of QEMU, the firmware, the domain XML and Kemari under a running guest',
-    packages: [...CLUSTER, ...QUORUM_DEVICE, 'debootstrap'],
+    packages: [...CLUSTER, ...QUORUM_DEVICE, 'debootstrap', 'swtpm'],
     images: ['debian-13', 'previous-release'],
     vitest: [scenarios('upgrade')],
   },

@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { onTestFailed, onTestFinished, type TestContext } from 'vitest';
 import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
+import { shareKey } from '../../lab/kemari/install.js';
 import { tunedCommand } from '../../lab/kemari/resource.js';
 import { PROJECT } from '../../lab/project.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
@@ -38,6 +39,8 @@ export async function startPrevious(
     console.error(`the hosts' logs are in ${lab.run}`);
   });
   for (const node of lab.nodes) await downgrade(guest, node, release);
+  // The current build must accept the sync key that the release has generated.
+  await shareKey(lab);
   await createImages(guest);
   await writeDomain(lab, RESOURCE, XML);
   await lab.node('n1').run(tunedCommand(lab, RESOURCE, { disk_mode: 'replicated' }));
