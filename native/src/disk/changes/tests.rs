@@ -6,6 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use uuid::Uuid;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::stamp::Stamp;
 use crate::disk::frontend::server::Medium;
@@ -128,6 +129,35 @@ fn record_survives_a_stop_and_a_boot_that_fails() {
     closed(&image).open(OtherHolders::Live).expect("open");
     assert!(is_kept(&boot(&image, 6)));
     assert!(is_kept(&boot(&image, 7)));
+}
+
+/// The stamp depends on the original image file, so this test gives the released file the stamp of a new image.
+#[test]
+fn released_record_still_loads() {
+    const FULL: Uuid = Uuid::from_u128(0x4150_7c70_51f0_40d3_833b_12b6_8724_ceb1);
+    const INCREMENTAL: Uuid = Uuid::from_u128(0x342e_efe4_2af6_41c1_8fee_18a3_3ee3_8e19);
+    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../test/fixtures/released/0.3.0");
+    let mut contents = fs::read(released.join("n2/vm1.img.kemari-changes")).expect("read");
+    let checksum = contents.split_off(contents.len() - 8);
+    assert_eq!(checksum, xxh3_64(&contents).to_le_bytes());
+
+    let folder = tempfile::tempdir().expect("create a directory");
+    let image = folder.path().join("image");
+    let file = File::create(&image).expect("create");
+    file.set_len(1 << 20).expect("set the size");
+    let Stamp(stamp) = Stamp::of_file(&image, true, 1 << 20).expect("a stamp");
+    contents[8..24].copy_from_slice(&stamp.to_le_bytes());
+    contents.extend(xxh3_64(&contents).to_le_bytes());
+    fs::write(image.with_extension("kemari-changes"), contents).expect("write");
+
+    // Generation 3 has saved the record.
+    let disks = boot(&image, 4);
+    let changed_bytes = |id: Uuid| {
+        let changed = disks.with_changes(|record, _| record.since(0, id));
+        changed.map(|chunks| chunks.bytes())
+    };
+    assert_eq!(changed_bytes(FULL), Some(CHUNK));
+    assert_eq!(changed_bytes(INCREMENTAL), Some(0));
 }
 
 #[test]

@@ -253,18 +253,21 @@ fn updates_are_flushed() {
 /// The store digest depends on the original image file, so this test decodes the bitmaps without `Bitmap::find`.
 #[test]
 fn released_bitmaps_still_load() {
-    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../test/fixtures/released/0.1.0");
-    for (node, dirty_parts) in [("n1", 256), ("n2", 0)] {
+    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../test/fixtures/released");
+    let first_id = "6a21f4a0-34c9-422f-9d51-802db7936089";
+    let third_id = "a1194a46-852a-8ba2-98e5-6ac50461e868";
+    for (node, id, bytes, parts, dirty_parts) in [
+        ("0.1.0/n1", first_id, 16 << 20, 256, 256),
+        ("0.1.0/n2", first_id, 16 << 20, 256, 0),
+        ("0.3.0/n2", third_id, 1 << 20, 16, 16),
+    ] {
         let file = fs::read(released.join(node).join("vda.marks")).expect("read the fixture");
         let (page, bits) = file.split_first_chunk().expect("header page");
         let header = decode_header(page).expect("valid header");
-        assert_eq!((header.bytes, chunks(header.bytes)), (16 << 20, 256));
-        assert_eq!(
-            header.copy.id.to_string(),
-            "6a21f4a0-34c9-422f-9d51-802db7936089"
-        );
+        assert_eq!((header.bytes, chunks(header.bytes)), (bytes, parts));
+        assert_eq!(header.copy.id.to_string(), id);
         assert!(header.copy.is_consistent && header.has_content);
-        assert_eq!(decode_bits(bits, 256).count_ones(..), dirty_parts);
+        assert_eq!(decode_bits(bits, parts).count_ones(..), dirty_parts);
     }
 }
 
