@@ -38,7 +38,7 @@ case ${1:-} in
     "$program" --locked check --disable-fetch advisories
     ;;
   npm-advisories)
-    report=$(npm audit --fetch-retries=0 --fetch-timeout=30000 2>&1) && exit
+    report=$(npm audit --loglevel=warn --fetch-retries=0 --fetch-timeout=30000 2>&1) && exit
     [[ $report != *"audit endpoint returned an error"* ]] || skip "npm's advisory database is unreachable"
     echo "$report"
     exit 1
