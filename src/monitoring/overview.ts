@@ -15,6 +15,7 @@ import { parseCondition } from '../supervisor/health/condition.js';
 import { withBootAdvice } from './boot-advice.js';
 import { assess, type InstanceReport, type Verdict, type VmEvidence } from './assess.js';
 import { localResources, readLocalInstance, type LocalInstance } from './local-instance.js';
+import { withNewestNode } from './newest-node.js';
 import { readWitness } from './witness.js';
 
 export interface NodeSummary {
@@ -75,7 +76,7 @@ export async function readOverview(
       condition: parseCondition(conditions.get(node)),
     }));
     const evidence = evidenceOf(resource, await cluster, instance.report, published);
-    const protection = await withBootAdvice(evidence, protectionOf(evidence));
+    const protection = await withNewestNode(evidence, await withBootAdvice(evidence, protectionOf(evidence)));
     const witness = await readWitness(resource, protection, instance.details, configuration);
     return {
       resource,
