@@ -10,6 +10,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFailed, test } from 'vitest';
+import { exitCode } from '../../../src/pacemaker/exit-codes.js';
 import { writeStory } from '../../chaos/timeline.js';
 import { Lab } from '../../lab/lab.js';
 import { startLibvirtd } from '../../lab/libvirt.js';
@@ -35,6 +36,7 @@ const HOME = '/var/home';
 const DISK = '/var/lib/libvirt/images/vm1.qcow2';
 const PAGE_FENCE_DEVICE = /fence_apc_snmp .*/;
 const LAB_FENCE_DEVICE = "fence_lab pcmk_host_list='n1 n2'";
+const STATUS_OF_STOPPED_VM = 'kemari status vm1';
 const PASSWORD = randomUUID();
 /** What the reader types after a command that begins with these words. */
 const ANSWERS: Readonly<Record<string, string>> = {
@@ -68,7 +70,7 @@ async function runOn(host: string, step: Step): Promise<void> {
   });
   const transcript = `${host}# ${command}\n${stdout}\n`;
   console.log(transcript);
-  expect(exit_code, transcript).toBe(0);
+  expect(exit_code, transcript).toBe(command === STATUS_OF_STOPPED_VM ? exitCode.not_running : 0);
   expect(stdout, transcript).toMatch(outputPattern(step));
   printed += `${stdout}\n`;
 }
