@@ -62,6 +62,12 @@ describe('under nested KVM', { timeout: (HOST_VM_TIMEOUT_S + 60) * 1000 }, () =>
     expect(report.kernel.split('.', 2).join('.')).toBe(linux);
   });
 
+  test.for(['debian-12', 'debian-13'])('every check passes with kvm-log on %s', async (kernel) => {
+    const report = await inHostVm(`${INSTALL}; ${SELFTEST} --tracker kvm-log`, '--kernel', kernel);
+    expectPass(report);
+    expect(report).toMatchObject({ accel: 'kvm', tracker: 'kvm-log' });
+  });
+
   test('every check passes with the QEMU of the backports', async () => {
     const update = await downloadPackages('host-vm', 'qemu', BACKPORTED_QEMU);
     const report = await inHostVm(`${update}; ${INSTALL}; ${SELFTEST}`);
