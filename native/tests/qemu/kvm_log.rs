@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::common::engine::{Engine, bare_spec};
 use crate::common::guest::start;
-use crate::common::kvm::in_kvm_guest_lab;
+use crate::common::kvm::{in_kvm_guest_lab, is_in_host_vm};
 use crate::common::ram::Ram;
 use crate::common::seccomp::disable_ioctl;
 use crate::common::{disk, eventually};
@@ -57,30 +57,39 @@ fn node_without_write_protection_selects_it_and_replicates_with_another_tracker(
     });
 }
 
+/// The host VM's emulator aborts when 64-bit firmware writes CR8 (`helper_write_crN`), and 32-bit firmware faults in system
+/// management mode. The firmware there therefore has 32 bits and no Secure Boot. `kvm/dirty_log.rs` covers that mode.
 #[test]
-fn no_page_is_missed_while_uefi_firmware_starts_with_smm() {
+fn no_page_is_missed_while_uefi_firmware_starts() {
     in_kvm_guest_lab(|lab| {
+        let (code, template, cpu) = if is_in_host_vm() {
+            ("32_CODE_4M", "32_VARS_4M", "qemu64,lm=off,nx=off")
+        } else {
+            ("_CODE_4M.secboot", "_VARS_4M.ms", "qemu64")
+        };
+        let [code, template] = [code, template].map(|it| format!("/usr/share/OVMF/OVMF{it}.fd"));
         let variables = lab.folder().join("variables.fd");
-        fs::copy("/usr/share/OVMF/OVMF_VARS_4M.ms.fd", &variables).expect("install ovmf");
+        fs::copy(template, &variables).expect("install ovmf");
         let source = json!({"kind": "local", "path": variables});
         let flash = json!({"source": source, "format": "raw", "read_only": false, "bus": "pflash"});
         let mut spec = disk::with(disk::with_disk(bare_spec(lab, 1), &disk::store(lab)), flash);
         let machine = &mut spec["machine"];
         machine["disks"][0]["boot_order"] = json!(1);
         machine["type"] = json!("pc-q35-7.2");
-        machine["firmware"] = json!("/usr/share/OVMF/OVMF_CODE_4M.secboot.fd");
+        (machine["firmware"], machine["cpu"]) = (json!(code), json!(cpu));
         (machine["kernel"], machine["cmdline"]) = (json!(null), json!(""));
         (machine["memory_mib"], machine["vcpus"]) = (json!(256), json!(2));
+        let secure = if is_in_host_vm() { "off" } else { "on" };
         machine["options"] = json!([
             {"name": "machine", "properties": {"smm": "on"}},
-            {"name": "global", "properties": {"driver": "cfi.pflash01", "property": "secure", "value": "on"}},
+            {"name": "global", "properties": {"driver": "cfi.pflash01", "property": "secure", "value": secure}},
         ]);
         let (guest, spec) = start(lab, &spec, Accel::Kvm, Kind::KvmLog).expect("QEMU");
         let mut oracle = Oracle::new(guest);
         eventually("the firmware rejects the blank disk", || {
             oracle.guest.resume().expect("resume");
             // A comparison of all RAM takes much longer than one of the oracle's own epochs.
-            thread::sleep(Duration::from_millis(500));
+            thread::sleep(Duration::from_secs(2));
             oracle.assert_epochs(1);
             let console = fs::read(&spec.machine.console_log).unwrap_or_default();
             String::from_utf8_lossy(&console)
