@@ -39,7 +39,7 @@ const DISK_CHANGES: typeof CHANGES = [
 ];
 
 /** The options to remove: the engine's monitor connections and -incoming. */
-const DROPPED = /^-chardev \w+,id=(talk|orders),|^-mon |^-incoming /;
+const DROPPED = /^-chardev \w+,id=(talk|orders),|^-qmp |^-incoming /;
 
 /** @throws if the command line has an unexpected form, which would invalidate the comparison */
 export function plainCommand(command: readonly string[], machine: PlainMachine): string[] {

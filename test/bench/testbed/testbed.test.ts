@@ -14,7 +14,7 @@ describe('the unprotected guest', () => {
     ...['-device', 'virtio-net-pci,netdev=net0,romfile=,ioeventfd=off,mac=52:54:00:6b:00:0a'],
     ...['-chardev', 'stdio,id=console,signal=off', '-serial', 'chardev:console'],
     ...['-chardev', 'socket,id=talk,fd=14', '-chardev', 'udp,id=orders,host=127.0.0.1,port=9,mux=on'],
-    ...['-mon', 'chardev=talk,mode=control', '-mon', 'chardev=orders,mode=control'],
+    ...['-qmp', 'chardev:talk', '-qmp', 'chardev:orders'],
     ...['-incoming', 'defer', '-only-migratable', '-S'],
   ];
   const machine = {
