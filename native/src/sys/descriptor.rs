@@ -5,6 +5,7 @@ use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 
+use rustix::io::retry_on_intr;
 use rustix::net::{
     AddressFamily, RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
     SendAncillaryMessage, SendFlags, SocketFlags, SocketType, recvmsg, sendmsg, socketpair,
@@ -51,12 +52,9 @@ pub fn receive(socket: &UnixStream) -> io::Result<[OwnedFd; 2]> {
     let mut ancillary = RecvAncillaryBuffer::new(&mut space);
     let mut byte = [0u8; 1];
     let mut content = [io::IoSliceMut::new(&mut byte)];
-    let received = recvmsg(
-        socket.as_fd(),
-        &mut content,
-        &mut ancillary,
-        RecvFlags::CMSG_CLOEXEC,
-    )?;
+    let flags = RecvFlags::CMSG_CLOEXEC;
+    // The kernel does not restart a call on a socket with a timeout, even if the signal has no handler.
+    let received = retry_on_intr(|| recvmsg(socket, &mut content, &mut ancillary, flags))?;
     if received.bytes == 0 {
         return Err(io::Error::new(
             io::ErrorKind::UnexpectedEof,
@@ -102,15 +100,40 @@ pub fn read_with_descriptor(
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut ancillary = RecvAncillaryBuffer::new(&mut space);
     let mut content = [io::IoSliceMut::new(buffer)];
-    let received = recvmsg(
-        socket,
-        &mut content,
-        &mut ancillary,
-        RecvFlags::CMSG_CLOEXEC,
-    )?;
+    let flags = RecvFlags::CMSG_CLOEXEC;
+    let received = retry_on_intr(|| recvmsg(socket, &mut content, &mut ancillary, flags))?;
     io::Read::read_exact(&mut socket, &mut buffer[received.bytes..])?;
     Ok(ancillary.drain().find_map(|message| match message {
         RecvAncillaryMessage::ScmRights(mut descriptors) => descriptors.next(),
         _ => None,
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+    use std::os::unix::thread::JoinHandleExt;
+    use std::thread;
+    use std::time::Duration;
+
+    use super::*;
+
+    extern "C" fn ignore(_: libc::c_int) {}
+
+    #[test]
+    fn a_signal_does_not_end_the_wait_for_descriptors() {
+        let (ours, mut theirs) = UnixStream::pair().expect("socketpair");
+        (ours.set_read_timeout(Some(Duration::from_secs(60)))).expect("a timeout");
+        // SAFETY: the handler does nothing.
+        unsafe { libc::signal(libc::SIGURG, ignore as *const () as libc::sighandler_t) };
+        let waiting = thread::spawn(move || receive(&ours));
+        for _ in 0..20 {
+            thread::sleep(Duration::from_millis(2));
+            // SAFETY: the thread has not been joined.
+            unsafe { libc::pthread_kill(waiting.as_pthread_t(), libc::SIGURG) };
+        }
+        theirs.write_all(&[1]).expect("the library's errno");
+        let error = waiting.join().expect("no panic").expect_err("an errno");
+        assert_eq!(error.raw_os_error(), Some(libc::EPERM));
+    }
 }

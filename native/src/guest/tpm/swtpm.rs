@@ -6,6 +6,8 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use rustix::io::retry_on_intr;
+
 use super::error::TpmError;
 use super::protocol::{
     DECRYPTED, GET_CAPABILITY, GET_STATE_BLOB, HEADER_BYTES, INIT, MESSAGE_MAX_BYTES,
@@ -112,7 +114,11 @@ impl Swtpm {
     pub fn request(&mut self, request: &[u8]) -> Result<Vec<u8>, TpmError> {
         let mut reply = [0; 64];
         // swtpm writes a reply at once. Its length depends on the result.
-        let read = (self.control.write_all(request)).and_then(|()| self.control.read(&mut reply));
+        let read = (self.control.write_all(request)).and_then(|()| {
+            Ok(retry_on_intr(|| {
+                rustix::io::read(&self.control, &mut reply)
+            })?)
+        });
         match read {
             Ok(0) => Err(self.failure(&io::ErrorKind::UnexpectedEof.into())),
             Ok(length) => Ok(reply[..length].to_vec()),
