@@ -52,6 +52,12 @@ fn expect_reply(mut client: &UnixStream, expected: &str) {
     assert_eq!(String::from_utf8_lossy(&reply), expected);
 }
 
+fn is_next(mut client: &UnixStream, expected: u8) -> bool {
+    let mut byte = [0];
+    client.read_exact(&mut byte).expect("a reply");
+    byte == [expected]
+}
+
 /// Increments a counter in the guest's shell.
 fn increment(mut client: &UnixStream) {
     client.write_all(b"echo $((n += 1))\n").expect("a request");
@@ -107,10 +113,12 @@ fn a_reply_waits_for_its_ack_and_a_failover_repeats_nothing() {
 fn large_replies_do_not_stall_the_guest_whether_or_not_a_client_reads() {
     in_guest_lab(|lab| {
         let pair = Pair::start(&agent_spec(lab, 1), &agent_spec(lab, 2));
-        let send = "seq 200000 >/reply; cat /reply >/dev/vport0p1; echo $?";
+        let send = "(echo -n :; seq 200000) >/reply; cat /reply >/dev/vport0p1; echo $?";
         assert_eq!(shell::run(send), "0", "no client");
         let client = connect(lab, 1);
         assert_eq!(shell::run(send), "0", "a stalled client");
+        // The shell's answer can overtake the end of the first reply, which this client then receives.
+        while !is_next(&client, b':') {}
         let lines: Vec<String> = (1..=200_000).map(|number| number.to_string()).collect();
         expect_reply(&client, &lines.join("\n"));
         pair.stop();
