@@ -101,24 +101,33 @@ async function jsonOutputs(guest: ProtectedGuest, directory: string) {
 }
 
 test.for(['0.2.0', '0.3.0'])(
-  'a backup of release %s is restored, and the commands keep their JSON fields',
+  'the backups of release %s are restored, and the commands keep their JSON fields',
   async (release, context) => {
     const guest = await startPrevious(context, release);
     const { lab } = guest;
     const primary = await guest.primary();
     const verifier = await WriteVerifier.open(lab);
     await verifier.waitForEntries(20);
-    const backed_up = verifier.entries;
+    let backed_up = verifier.entries;
     const before = await jsonOutputs(guest, '/srv/old');
+    let newest = { directory: '/srv/old', manifest: before.backup };
     await verifier.waitForEntries(20);
+    // Release 0.2.0 has no incremental backups.
+    for (const directory of release === '0.2.0' ? [] : ['/srv/second', '/srv/third']) {
+      backed_up = verifier.entries;
+      const manifest = outputOf(await kemari(guest, primary, 'backup', directory, '--incremental', '--json'));
+      expect(manifest).toMatchObject({ version: 2, base: newest.directory.replace('/srv', '..') });
+      newest = { directory, manifest };
+      await verifier.waitForEntries(20);
+    }
     await verifier.close();
     await pcsResource(guest, 'disable');
     for (const node of lab.nodes) await install(guest, node);
 
-    expect(outputOf(await kemari(guest, primary, 'restore', '/srv/old', '--json'))).toMatchObject({
+    expect(outputOf(await kemari(guest, primary, 'restore', newest.directory, '--json'))).toMatchObject({
       resource: RESOURCE,
       node: primary,
-      time: (before.backup as { time: string }).time,
+      time: (newest.manifest as { time: string }).time,
       disks: ['vda'],
     });
     await pcsResource(guest, 'enable');
