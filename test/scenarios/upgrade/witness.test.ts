@@ -1,6 +1,7 @@
 // A witness beside release 0.3.0, which does not know it.
 import { expect, test } from 'vitest';
 import { setUpWitnesses, witnessParameter } from '../../lab/kemari/witness.js';
+import { startPcsd } from '../../lab/pcsd.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 import { cutPower, underLoad, upgradeNode } from './procedure.js';
 import { downgrade, engineRelease, install, startPrevious } from './releases.js';
@@ -8,7 +9,7 @@ import { downgrade, engineRelease, install, startPrevious } from './releases.js'
 const RELEASE = '0.3.0';
 
 async function hostsWithWitness(): Promise<ProtectedGuest> {
-  const guest = await ProtectedGuest.hosts({ qdevice: true });
+  const guest = await ProtectedGuest.hosts({ qdevice: true, qdevice_timeout_ms: 1250, fence_duration_s: 10 });
   await setUpWitnesses(guest.lab);
   return guest;
 }
@@ -20,6 +21,18 @@ async function expectUnarmed({ lab }: ProtectedGuest, node: string): Promise<voi
       interval: 1000,
     })
     .toMatch(/: protected[^]*NOT ARMED: n\d reports no witness/);
+}
+
+/** Cuts the primary's power. Returns true if the other node ran the guest before the fence device had acted. */
+async function resumesBeforeFencing(guest: ProtectedGuest): Promise<boolean> {
+  const fencings = async () =>
+    (await guest.lab.events()).filter(({ event }) => event === 'reboot-begin').length;
+  const [before, survivor] = [await fencings(), guest.other(await guest.primary())];
+  const [at_resume] = await Promise.all([
+    guest.state(survivor, ['solo'], 90_000).then(fencings),
+    cutPower(guest),
+  ]);
+  return at_resume === before;
 }
 
 test('a pair is armed only while both nodes run the current release, and the guest survives each mix', async (context) => {
@@ -35,16 +48,20 @@ test('a pair is armed only while both nodes run the current release, and the gue
     await upgradeNode(guest, first, (node) => install(guest, node));
     await settle();
     expect(await guest.armed()).toMatchObject({ primary: second, secondary: first });
+    await startPcsd(lab);
+    await lab.node(second).run(['kemari', 'tune', '--apply'], { timeout_ms: 120_000 });
+    await guest.armed();
 
     // The downgrade follows a failover with a grant, so the node has stored all that a witness adds.
-    await cutPower(guest);
+    expect(await resumesBeforeFencing(guest)).toBe(true);
     await settle();
     expect(await guest.armed()).toMatchObject({ primary: first, secondary: second });
     await upgradeNode(guest, first, (node) => downgrade(guest, node, RELEASE));
     expect(await settle()).toBe(second);
     expect(await engineRelease(guest, first)).toBe(RELEASE);
     await expectUnarmed(guest, second);
-    await cutPower(guest);
+    // The settings of tune remain, so Pacemaker promotes the downgraded node during the fencing.
+    expect(await resumesBeforeFencing(guest)).toBe(false);
     expect(await settle()).toBe(first);
   });
   expect(await guest.coldBoots()).toBe(1);
