@@ -23,6 +23,17 @@ async function expectUnarmed({ lab }: ProtectedGuest, node: string): Promise<voi
     .toMatch(/: protected[^]*NOT ARMED: n\d reports no witness/);
 }
 
+/** Also waits until Pacemaker has applied `load-threshold`. Until then, a busy node runs one action at a time. */
+async function tune({ lab }: ProtectedGuest): Promise<void> {
+  await startPcsd(lab);
+  await lab.node('n1').run(['kemari', 'tune', '--apply'], { timeout_ms: 120_000 });
+  const mode = "grep 'New throttle mode' /var/log/pacemaker/pacemaker.log | tail -n 1";
+  for (const node of lab.nodes)
+    await expect
+      .poll(() => lab.node(node).run(['sh', '-c', mode]), { timeout: 60_000, interval: 1000 })
+      .toContain('mode: negligible');
+}
+
 /** Cuts the primary's power. Returns true if the other node ran the guest before the fence device had acted. */
 async function resumesBeforeFencing(guest: ProtectedGuest): Promise<boolean> {
   const fencings = async () =>
@@ -48,8 +59,7 @@ test('a pair is armed only while both nodes run the current release, and the gue
     await upgradeNode(guest, first, (node) => install(guest, node));
     await settle();
     expect(await guest.armed()).toMatchObject({ primary: second, secondary: first });
-    await startPcsd(lab);
-    await lab.node(second).run(['kemari', 'tune', '--apply'], { timeout_ms: 120_000 });
+    await tune(guest);
     await guest.armed();
 
     // The downgrade follows a failover with a grant, so the node has stored all that a witness adds.
