@@ -1,16 +1,17 @@
 //! Epoch limits. If the dirty rate exceeds the link rate, the engine pauses the guest.
 
+use std::io::ErrorKind;
 use std::net::UdpSocket;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::process::Command;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::common::client::{Traffic, guest_command};
 use crate::common::engine::{Engine, proxied_spec, spec};
 use crate::common::proxy::Proxy;
-use crate::common::{GUEST, Lab, in_guest_lab};
+use crate::common::{GUEST, Lab, eventually, in_guest_lab};
 use serde_json::{Value, json};
 
 /// Link rate in bytes per second. A full epoch takes four seconds to send.
@@ -90,23 +91,20 @@ fn checkpoint_in_the_send_queue_does_not_time_out() {
 
 /// Inbound rate in bytes per second, several times the link rate.
 const FLOOD: u64 = 8 << 20;
-/// Length of a burst in milliseconds.
-const WAVE: u128 = 2000;
-/// Burst period in milliseconds. On a slow host, the guest needs the gaps to serve its client.
-const PERIOD: u128 = 3000;
 
-/// Sends bursts of UDP datagrams to a closed guest port until `stop` is set.
-fn flood(stop: &AtomicBool) {
+/// Sends UDP datagrams to a closed guest port until `stop` is set, and counts the guest's ICMP errors.
+fn flood(stop: &AtomicBool, refusals: &AtomicU64) {
     let socket = UdpSocket::bind("0.0.0.0:0").expect("socket");
+    socket.connect((GUEST, 9999)).expect("connect");
     let packet = [7; 1400];
     let (began, mut sent) = (Instant::now(), 0);
     while !stop.load(Ordering::Relaxed) {
-        let elapsed = began.elapsed().as_millis();
-        let flooded = elapsed / PERIOD * WAVE + (elapsed % PERIOD).min(WAVE);
-        let due = u128::from(FLOOD) * flooded / 1000;
+        let due = u128::from(FLOOD) * began.elapsed().as_millis() / 1000;
         while sent < due {
-            // Ignore errors: the guest rejects some datagrams.
-            let _ = socket.send_to(&packet, (GUEST, 9999));
+            let outcome = socket.send(&packet);
+            if outcome.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused) {
+                refusals.fetch_add(1, Ordering::Relaxed);
+            }
             sent += packet.len() as u128;
         }
         thread::sleep(Duration::from_millis(1));
@@ -116,15 +114,24 @@ fn flood(stop: &AtomicBool) {
 #[test]
 fn inbound_flood_does_not_starve_checkpoints() {
     in_guest_lab(|lab| {
-        let (proxy, [first, second], mut traffic) = protected(lab, BOUND_PAGES);
+        let (proxy, [first, second], traffic) = protected(lab, BOUND_PAGES);
+        // On a slow host, the flood overflows the TAP queue, and a TCP client backs off.
+        // The ICMP errors, about one per second, prove the release of output despite that loss.
+        traffic.finish();
         proxy.rate_limit(2 * SLOW);
-        let stop = AtomicBool::new(false);
+        let (stop, refusals) = (AtomicBool::new(false), AtomicU64::new(0));
+        let wait_refusals = |more: u64| {
+            let goal = refusals.load(Ordering::Relaxed) + more;
+            eventually("the guest answers during the flood", || {
+                (refusals.load(Ordering::Relaxed) >= goal).then_some(())
+            });
+        };
         thread::scope(|scope| {
-            scope.spawn(|| flood(&stop));
+            scope.spawn(|| flood(&stop, &refusals));
             let outcome = catch_unwind(AssertUnwindSafe(|| {
-                traffic.wait_progress(10);
+                wait_refusals(5);
                 let (before, kib) = (first.status(), first.private_kib());
-                traffic.wait_progress(30);
+                wait_refusals(5);
                 let made = |status: &Value| status["checkpoints"].as_u64().expect("a count");
                 let goal = made(&before) + 40;
                 first.wait_status("40 more checkpoints", |status| made(status) >= goal);
@@ -135,7 +142,8 @@ fn inbound_flood_does_not_starve_checkpoints() {
             outcome.unwrap_or_else(|panic| resume_unwind(panic));
         });
         assert_eq!(first.status()["state"], "protected");
-        traffic.finish();
+        proxy.clear_rate_limit();
+        Traffic::start().wait_progress(20);
         first.stop();
         second.stop();
     });
