@@ -91,6 +91,8 @@ fn checkpoint_in_the_send_queue_does_not_time_out() {
 
 /// Inbound rate in bytes per second, several times the link rate.
 const FLOOD: u64 = 8 << 20;
+/// The most bytes of a flood that may cross the link per checkpoint.
+const INPUT_BYTES_PER_EPOCH: usize = 256 << 10;
 
 /// Sends UDP datagrams to a closed guest port until `stop` is set, and counts the guest's ICMP errors.
 fn flood(stop: &AtomicBool, refusals: &AtomicU64) {
@@ -119,6 +121,7 @@ fn inbound_flood_does_not_starve_checkpoints() {
         // The ICMP errors, about one per second, prove the release of output despite that loss.
         traffic.finish();
         proxy.rate_limit(2 * SLOW);
+        proxy.take_forwarded();
         let (stop, refusals) = (AtomicBool::new(false), AtomicU64::new(0));
         let wait_refusals = |more: u64| {
             let goal = refusals.load(Ordering::Relaxed) + more;
@@ -137,6 +140,10 @@ fn inbound_flood_does_not_starve_checkpoints() {
                 first.wait_status("40 more checkpoints", |status| made(status) >= goal);
                 let grown = first.private_kib().saturating_sub(kib);
                 assert!(grown < 8 << 10, "{grown} KiB more");
+                // The commits of the last two epochs may still be on their way.
+                let sent = proxy.take_forwarded();
+                let allowed = (sent.commits + 2) * INPUT_BYTES_PER_EPOCH;
+                assert!((1..=allowed).contains(&sent.input_bytes), "{sent:?}");
             }));
             stop.store(true, Ordering::Relaxed);
             outcome.unwrap_or_else(|panic| resume_unwind(panic));

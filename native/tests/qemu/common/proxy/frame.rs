@@ -16,6 +16,7 @@ pub(super) const HANDOVER_ACK: u16 = 14;
 pub(super) const END: u16 = 16;
 pub(super) const END_ACK: u16 = 17;
 const DEVICE_STATE: u16 = 8;
+const INPUT: u16 = 18;
 const DEVICE_DELTA: u16 = 20;
 pub(super) const HEARTBEAT: u16 = 23;
 pub(super) const HEADER_BYTES: usize = 64;
@@ -68,6 +69,10 @@ fn field<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
 pub struct Forwarded {
     /// Bytes of all frames.
     pub bytes: usize,
+    /// Transactions.
+    pub commits: usize,
+    /// Total size of the mirrored inbound packets.
+    pub input_bytes: usize,
     /// Compressed frames.
     pub compressed: usize,
     /// Transactions with a full device state.
@@ -83,6 +88,8 @@ impl Forwarded {
         self.bytes += frame.bytes.len();
         self.compressed += usize::from(!frame.is_plain());
         match frame.kind {
+            COMMIT => self.commits += 1,
+            INPUT => self.input_bytes += frame.bytes.len() - HEADER_BYTES,
             DEVICE_STATE => self.whole_device_states += 1,
             DEVICE_DELTA => {
                 self.changed_device_states += 1;
