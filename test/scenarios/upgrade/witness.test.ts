@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { setUpWitnesses, witnessParameter } from '../../lab/kemari/witness.js';
 import { startPcsd } from '../../lab/pcsd.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
-import { cutPower, underLoad, upgradeNode } from './procedure.js';
+import { cutPower, rollingUpgrade, underLoad, upgradeNode } from './procedure.js';
 import { downgrade, engineRelease, install, startPrevious } from './releases.js';
 
 const RELEASE = '0.3.0';
@@ -73,6 +73,26 @@ test('a pair is armed only while both nodes run the current release, and the gue
     // The settings of tune remain, so Pacemaker promotes the downgraded node during the fencing.
     expect(await resumesBeforeFencing(guest)).toBe(false);
     expect(await settle()).toBe(first);
+  });
+  expect(await guest.coldBoots()).toBe(1);
+});
+
+test('the documented downgrade of a tuned pair keeps the guest running and protected', async (context) => {
+  const guest = await startPrevious(context, RELEASE, hostsWithWitness);
+  const { lab } = guest;
+  const pcs = (...words: string[]) => lab.node('n1').run(['pcs', 'resource', ...words]);
+  await underLoad(guest, async (settle) => {
+    await rollingUpgrade(guest, settle, (node) => install(guest, node));
+    await pcs('update', RESOURCE, `witness=${witnessParameter(lab)}`);
+    await guest.armed();
+    await tune(guest);
+    await guest.armed();
+
+    await pcs('update', RESOURCE, 'witness=');
+    await pcs('meta', RESOURCE, 'requires=');
+    await rollingUpgrade(guest, settle, (node) => downgrade(guest, node, RELEASE));
+    for (const node of lab.nodes) expect(await engineRelease(guest, node)).toBe(RELEASE);
+    expect(await resumesBeforeFencing(guest)).toBe(false);
   });
   expect(await guest.coldBoots()).toBe(1);
 });
