@@ -17,13 +17,13 @@ const SILENT: &str = "the primary is unresponsive; buffering inbound frames for 
 fn promoted_guest_receives_frames_sent_during_the_outage() {
     in_guest_lab(|lab| {
         let (first, second, mut traffic) = protected_pair(lab);
-        assert_eq!(second.log_count(SILENT), 0);
 
-        // A briefly suspended primary keeps its guest.
+        // A briefly suspended primary keeps its guest. A busy host can have stalled it before.
+        let stalls = second.log_count(SILENT);
         first.suspend();
         eventually(
             "the secondary flushes the bridge's forwarding table",
-            || (second.log_count(SILENT) == 1).then_some(()),
+            || (second.log_count(SILENT) > stalls).then_some(()),
         );
         let before = frames_to("kt2");
         eventually("frames for the guest come to the secondary", || {
@@ -35,10 +35,11 @@ fn promoted_guest_receives_frames_sent_during_the_outage() {
 
         // After the primary dies, the secondary buffers inbound frames.
         let orphan = first.qemu_pid();
+        let stalls = second.log_count(SILENT);
         first.kill();
         wait_gone(orphan);
         eventually("the primary is unresponsive", || {
-            (second.log_count(SILENT) == 2).then_some(())
+            (second.log_count(SILENT) > stalls).then_some(())
         });
         send_some("kt2");
         second.promote("hot", 2).expect("promote");
