@@ -7,7 +7,7 @@ import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
 import { commitAll } from '../fixtures/git.js';
 import { PROJECT } from '../lab/project.js';
-import { LONG_SUITES } from './suites.js';
+import { GATE, LONG_SUITES } from './suites.js';
 
 const assertionResults = [{ status: 'skipped', fullName: 'no reason' }];
 const report = {
@@ -27,9 +27,13 @@ const FILES = {
   'test/a.test.ts': '',
   'test/scenarios/default/fencing.test.ts': '',
   'test/scenarios/ceph/ceph.test.ts': '',
+  'test/scenarios/faults/crash.test.ts': '',
+  'test/scenarios/faults/hangs.test.ts': '',
+  'test/scenarios/upgrade/packages.test.ts': '',
+  'test/runner/durations.json': '{"xen": {"duration_s": 61, "commit": "abc1234"}}',
   'bin/npm': tool('echo "== eslint"; echo "lint passed"'),
   'bin/cargo': tool(`case $* in
-    *--list) printf '%s: test\\n' failover::a new_failover::b ;;
+    *--list) printf '%s: test\\n' failover::a new_failover::b power_off::c ;;
     *--no-run) ;;
     *) echo "test result: ok. 1 passed; 0 failed; 0 ignored" ;; esac`),
   'bin/npx': tool(`for word; do case $word in
@@ -95,7 +99,7 @@ test('test:fast accepts and lists a skip without a reason', async () => {
 test('a new QEMU module runs in the engine suite', async () => {
   const { exitCode, total, calls } = await runner('run', 'test-long', 'engine');
   expect([exitCode, total]).toEqual([0, '1 passed, 0 failed']);
-  expect(calls).toContain('--exact new_failover::b\n');
+  expect(calls).toContain('--exact new_failover::b power_off::c\n');
 });
 
 test('the models suite also runs the searches that test:fast leaves out', async () => {
@@ -111,7 +115,7 @@ test('a suite that matches no QEMU test fails', async () => {
 });
 
 test.for([
-  ['test-long', 'unknown suite "engin"; choose from: engine, devices'],
+  ['test-long', 'unknown suite "engin"; choose from: default, core, engine, devices'],
   ['test', 'use "npm run test:long -- SUITE"'],
 ] as const)('%s rejects an unknown argument before the setup', async ([script, message]) => {
   const { exitCode, stdout, stderr } = await runner('needs', script, 'engin');
@@ -119,9 +123,44 @@ test.for([
   expect(stderr).toContain(message);
 });
 
-test('the list describes every long suite', async () => {
+test('the list describes every long suite, with its duration if it was measured', async () => {
   const list = (await runner('list')).stdout.replace(/ +/g, ' ');
-  for (const { name, description } of LONG_SUITES) expect(list).toContain(`\n${name} ${description}`);
+  for (const { name, description } of LONG_SUITES)
+    expect(list).toContain(`\n${name} ${name === 'xen' ? '2 min' : 'not measured'} ${description}`);
+  expect(list).toContain(`All long suites: 2 min, plus ${LONG_SUITES.length - 1} not measured`);
+});
+
+test('only the last passed run of a suite changes its recorded duration', async () => {
+  const { root, run } = await checkout();
+  const refused = await run(['record-durations']);
+  expect([refused.exitCode, refused.stderr]).toEqual([2, expect.stringContaining('no suite has passed')]);
+  const runs = [
+    { suite: 'engine', duration_s: 100, passed: 1, failed: 0 },
+    { suite: 'engine', duration_s: 200, passed: 1, failed: 0 },
+    { suite: 'engine', duration_s: 300, passed: 1, failed: 1 },
+    { suite: 'xen', duration_s: 400, passed: 0, failed: 0 },
+    { suite: 'removed', duration_s: 500, passed: 1, failed: 0 },
+  ].map((one) => JSON.stringify({ ...one, digest: '', commit: 'def5678', time: '', skips: [] }));
+  await writeFile(join(root, 'cache/long-results.jsonl'), runs.join('\n'));
+  expect(await run(['record-durations'])).toMatchObject({ exitCode: 0 });
+  expect(JSON.parse(await readFile(join(root, 'test/runner/durations.json'), 'utf8'))).toEqual({
+    engine: { duration_s: 200, commit: 'def5678' },
+    xen: { duration_s: 61, commit: 'abc1234' },
+  });
+});
+
+test('the gate runs npm test, the core tests and its long suites, and stores their results', async () => {
+  const { root, run } = await checkout();
+  commitAll(root);
+  const { calls } = await run(['run', 'test-long', '--gate']);
+  expect(calls).toContain('lint -- --skip clippy-fuzz\n');
+  expect(calls).toContain('--exact power_off::c\n');
+  expect(calls).toContain('.json test/scenarios/faults/crash.test.ts\n');
+  expect(calls).toContain('.json test/scenarios/upgrade/packages.test.ts\n');
+  expect(calls).not.toContain('ceph');
+  const { stdout } = await run(['status', 'test-long', '--gate', '--status']);
+  expect(stdout.match(/^[a-z]+(?= {2})/gm)).toEqual(GATE);
+  expect(stdout).not.toContain('not run');
 });
 
 test('an interrupted run keeps its results, and --resume runs only the rest', async () => {
@@ -148,7 +187,7 @@ test('a result is not stored if a file changes during the build or the suite', a
   commitAll(root);
   const args = ['test-long', 'engine', '--resume'];
   const built = (await run(['needs', ...args])).stdout.split('\n').at(-1) ?? '';
-  const during_suite = await run(['run', ...args], { HOOK: 'echo edit >>../test/a.test.ts' });
+  const during_suite = await run(['run', ...args], { HOOK: 'echo edit >>tests/qemu/main.rs' });
   const during_build = await run(['run', ...args], { KEMARI_BUILT_TREE: built });
   for (const { exitCode, stdout, stderr } of [during_suite, during_build]) {
     expect(stderr).toContain('The result of engine is not stored, because files changed');

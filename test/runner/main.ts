@@ -1,27 +1,35 @@
 // The test runner, called by run.sh.
-// usage: main.ts list | status test-long [ARGUMENT...] | needs SCRIPT [ARGUMENT...] | run SCRIPT [ARGUMENT...]
+// usage: main.ts list | record-durations | status test-long [ARGUMENT...] | needs SCRIPT [ARGUMENT...] | run SCRIPT [ARGUMENT...]
 import { PROJECT } from '../lab/project.js';
+import { DURATIONS_FILE, describeDuration, readDurations, recordDurations } from './durations.js';
 import { scriptNeeds, suiteNeeds } from './needs.js';
 import { readResults, withStoredResult } from './results.js';
 import { elapsedSeconds, runStages, type Result } from './schedule.js';
-import { UsageError, longSuites } from './select.js';
+import { SUITES, UsageError, longSuites } from './select.js';
 import { fastStages, stagesOf } from './stages.js';
 import { hasPassed, statusLines, statusOf } from './status.js';
-import { DEFAULT_SUITE, LONG_SUITES, type Suite } from './suites.js';
+import { DEFAULT_SUITE, GATE, LONG_SUITES, type Suite } from './suites.js';
 import { failUnexpectedSkips, summary } from './tally.js';
 import { readTree, type Tree } from './tree.js';
 
-const USAGE = `usage: npm run test:long [-- [--resume | --status] [SUITE...] | --list]
-Without SUITE, all suites are selected.
+const USAGE = `usage: npm run test:long [-- [--resume | --status] [--gate] [SUITE...] | --list | --record-durations]
+Without --gate and SUITE, all suites except default and core are selected.
 
---resume      Run only the selected suites that have not passed on this tree
---status      Show the results of the selected suites on this tree, and run nothing
+--gate              Select the suites ${GATE.join(', ')}
+--resume            Run only the selected suites that have not passed on this tree
+--status            Show the results of the selected suites on this tree, and run nothing
+--record-durations  Write the duration of each suite's last passed run to ${DURATIONS_FILE}
 `;
 
 const [command, script = '', ...args] = process.argv.slice(2);
 const is_long = script === 'test-long';
 const is_resumed = is_long && args.includes('--resume');
-const namedSuites = () => longSuites(args.filter((word) => word !== '--resume' && word !== '--status'));
+const namedSuites = () =>
+  longSuites(
+    args
+      .filter((word) => word !== '--resume' && word !== '--status')
+      .flatMap((word) => (word === '--gate' ? GATE : word)),
+  );
 
 /** The tree before the build. `needs` prints it, and run.sh passes it to `run`. */
 function builtTree(): Tree | null {
@@ -46,6 +54,26 @@ function selectedSuites(tree: Tree | null): Suite[] {
   if (is_long) return namedSuites();
   if (args.length > 0) throw new UsageError('npm test takes no arguments; use "npm run test:long -- SUITE"');
   return [DEFAULT_SUITE];
+}
+
+function printList(): void {
+  const recorded = readDurations();
+  console.log(USAGE);
+  for (const suite of SUITES) {
+    const duration = describeDuration([suite], recorded);
+    console.log(`${suite.name.padEnd(16)}  ${duration.padStart(12)}  ${suite.description}`);
+  }
+  console.log(`\nThe gate: ${describeDuration(longSuites(GATE), recorded)}`);
+  console.log(`All long suites: ${describeDuration(LONG_SUITES, recorded)}`);
+}
+
+function record(): void {
+  const names = recordDurations(SUITES, readResults());
+  if (names.length === 0)
+    throw new UsageError(
+      'no duration was recorded, because no suite has passed in this checkout; run "npm run test:long -- SUITE" first',
+    );
+  console.log(`Recorded the durations of ${names.join(', ')} in ${DURATIONS_FILE}.`);
 }
 
 /** @returns whether all named suites have passed */
@@ -83,8 +111,9 @@ async function runTests(): Promise<void> {
 
 try {
   if (command === 'list') {
-    console.log(USAGE);
-    for (const { name, description } of LONG_SUITES) console.log(`${name.padEnd(13)} ${description}`);
+    printList();
+  } else if (command === 'record-durations') {
+    record();
   } else if (command === 'status') {
     process.exitCode = printStatus(requireCheckout(readTree(PROJECT))) ? 0 : 1;
   } else if (command === 'needs') {

@@ -1,4 +1,4 @@
-// Stores the result of each long suite with the digest of the tree that it tested.
+// Stores the result of each long suite with the digest of the files that it depends on.
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as v from 'valibot';

@@ -30,6 +30,7 @@ step "npm packages" cache/logs/npm.log bash "$here/build.sh" modules
 
 case "$script $* " in
 test-long*" --list "* | test-long*" --help "*) exec node "$here/bundled.mjs" runner list ;;
+test-long*" --record-durations "*) exec node "$here/bundled.mjs" runner record-durations ;;
 test-long*" --status "*) exec node "$here/bundled.mjs" runner status "$script" "$@" ;;
 esac
 needs=$(node "$here/bundled.mjs" runner needs "$script" "$@")

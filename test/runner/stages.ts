@@ -8,7 +8,7 @@ import { cargoTestInXenHostVm } from '../host-vm/xen/xen.js';
 import { PROJECT } from '../lab/project.js';
 import { PROJECTS, filesOf, type Project } from './projects.js';
 import type { Run, Stage } from './schedule.js';
-import { hostVmKernel, runsQemuTest, suiteOf } from './select.js';
+import { hostVmKernel, runsTest } from './select.js';
 import type { Check, Suite } from './suites.js';
 import { countCargo, countLint, countVitest, stageFailure, type Count } from './tally.js';
 
@@ -20,7 +20,7 @@ async function cargo(run: Run, args: readonly string[], directory = 'native'): P
   return countCargo(output, ok);
 }
 
-const isModel = (binary: string) => binary.endsWith('_model');
+export const isModel = (binary: string) => binary.endsWith('_model');
 const hasOwnStage = (binary: string) => isModel(binary) || binary === 'qemu' || binary === 'preload';
 
 /** Cargo's target selection for the binaries in native/tests that match. */
@@ -120,7 +120,9 @@ async function qemu(run: Run, suite: Suite): Promise<Count> {
     reject: false,
   });
   if (list.failed) return countCargo(list.stderr, false);
-  const names = (list.stdout.match(/^\S+(?=: test$)/gm) ?? []).filter((name) => runsQemuTest(suite, name));
+  const names = (list.stdout.match(/^\S+(?=: test$)/gm) ?? []).filter((name) =>
+    runsTest(suite, 'qemu', name),
+  );
   if (names.length === 0) return stageFailure('no QEMU test matches; correct test/runner/suites.ts');
   return testBinary(run, suite, target, ['--exact', ...names]);
 }
@@ -154,7 +156,7 @@ export function stagesOf(suite: Suite): Stage[] {
   if (suite.qemu !== undefined)
     stages.push({ name: 'qemu', lane: 'exclusive', run: (run) => qemu(run, suite) });
   for (const project of PROJECTS) {
-    const files = filesOf(project).filter((file) => suiteOf('vitest', file) === suite);
+    const files = filesOf(project).filter((file) => runsTest(suite, 'vitest', file));
     if (files.length > 0)
       stages.push({
         name: project,

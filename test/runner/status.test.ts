@@ -3,7 +3,7 @@ import type { SuiteResult } from './results.js';
 import { hasPassed, statusLines, statusOf } from './status.js';
 import type { Suite } from './suites.js';
 
-const TREE = { commit: 'abc1234', all: 'all', code: 'code' };
+const TREE = { commit: 'abc1234', digests: { engine: 'code', kvm: 'kvm code', ceph: 'ceph code' } };
 const suite = (name: string): Suite => ({ name, description: '', packages: [] });
 const result = (change: Partial<SuiteResult> = {}): SuiteResult => ({
   ...{ suite: 'engine', digest: 'code', commit: 'abc1234-dirty', time: '2026-01-02T03:04:05.000Z' },
@@ -23,13 +23,6 @@ test.for<[string, SuiteResult[], string, boolean]>([
 ])('the state of a suite with %s', ([, results, state, is_passed]) => {
   const status = statusOf(suite('engine'), TREE, results);
   expect([status.state, hasPassed(status)]).toEqual([state, is_passed]);
-});
-
-test('an edit of the manual outdates a suite that ships it', () => {
-  const packages = { ...suite('engine'), ships_manual: true };
-  const results = [result({ digest: 'all' })];
-  expect(statusOf(packages, TREE, results).state).toBe('passed');
-  expect(statusOf(packages, { ...TREE, all: 'edited' }, results).state).toBe('outdated');
 });
 
 test('the table shows each suite, and lists the skips on this tree', () => {

@@ -3,11 +3,12 @@ import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { PROJECT } from '../lab/project.js';
+import { readDurations } from './durations.js';
 import { suiteNeeds } from './needs.js';
 import { PROJECTS, filesOf } from './projects.js';
-import { SUITES, hostVmKernel, longSuites, runsQemuTest, suiteOf } from './select.js';
+import { SUITES, hostVmKernel, longSuites, runsTest, suiteOf } from './select.js';
 import { stagesOf } from './stages.js';
-import { DEFAULT_SUITE, LONG_SUITES } from './suites.js';
+import { DEFAULT_SUITE, GATE, LONG_SUITES } from './suites.js';
 
 const read = (file: string) => readFileSync(join(PROJECT, file), 'utf8');
 const paths = readdirSync(join(PROJECT, 'native/tests/qemu'), { recursive: true, encoding: 'utf8' })
@@ -39,7 +40,7 @@ test.for(KINDS)('every %s test belongs to exactly one suite', (kind) => {
 test.for(KINDS)('every %s prefix matches a test', (kind) => {
   const prefixes = SUITES.flatMap((suite) => [
     ...(suite[kind] ?? []),
-    ...((kind === 'qemu' && suite.kvm?.repeats) || []),
+    ...(suite.repeats ?? []).filter((prefix) => prefix.startsWith('test/') === (kind === 'vitest')),
   ]);
   expect(prefixes.filter((prefix) => !TESTS[kind].some(({ name }) => name.startsWith(prefix)))).toEqual([]);
 });
@@ -69,7 +70,22 @@ test('no other long suite names a Markdown file, nor does a helper', () => {
   };
   const users = sources.filter((file) => /^(?! *(?:\/\/|\/?\*)).*\.md['"`]/m.test(read(file)));
   expect(users).toContain('test/docs.test.ts');
-  expect(users.filter((file) => !mayRead(file) && file !== 'test/runner/tree.ts')).toEqual([]);
+  expect(users.filter((file) => !mayRead(file) && file !== 'test/runner/inputs.ts')).toEqual([]);
+});
+
+// The digest of a suite follows only imports of the form `crate::MODULE`.
+test('no QEMU test imports another module in a group or through super', () => {
+  const hidden = paths.filter((path) => {
+    const text = read(`native/tests/qemu/${path}.rs`);
+    const depth = path.replace(/\/mod$/, '').split('/').length;
+    return text.includes('crate::{') || text.includes(`use ${'super::'.repeat(depth)}`);
+  });
+  expect(hidden).toEqual([]);
+});
+
+test('the gate and the recorded durations name only suites that exist', () => {
+  const names = SUITES.map(({ name }) => name);
+  expect(names).toEqual(expect.arrayContaining([...GATE, ...Object.keys(readDurations())]));
 });
 
 test('every QEMU test file is compiled', () => {
@@ -150,6 +166,8 @@ test('a KVM suite uses the host VM if this machine lacks KVM or the kernel that 
 test('every test that boots Linux under KVM runs in a KVM suite', () => {
   const tests = qemuTests.filter(({ source }) => source.includes('in_kvm_guest_lab'));
   expect(tests).not.toEqual([]);
-  const missed = tests.filter(({ name }) => !SUITES.some((suite) => suite.kvm && runsQemuTest(suite, name)));
+  const missed = tests.filter(
+    ({ name }) => !SUITES.some((suite) => suite.kvm && runsTest(suite, 'qemu', name)),
+  );
   expect(missed.map(({ name }) => name)).toEqual([]);
 });

@@ -46,12 +46,16 @@ export interface Suite {
   readonly qemu?: readonly string[];
   /** Prefixes of Vitest file paths. */
   readonly vitest?: readonly string[];
+  /** Prefixes of QEMU tests and Vitest files that belong to other suites and also run in this one. */
+  readonly repeats?: readonly string[];
   /** Makes the QEMU tests require KVM. They run in the host VM if this machine's KVM cannot boot Linux. */
   readonly kvm?: KvmOptions;
   /** Runs the QEMU tests in dom0 of the Xen host VM. */
   readonly xen?: boolean;
   /** The suite packages or reads the manual, so a change of the manual outdates its stored result. */
   readonly ships_manual?: boolean;
+  /** Prefixes of other files that the suite uses without an import. A change of them outdates its stored result. */
+  readonly reads?: readonly string[];
 }
 
 interface KvmOptions {
@@ -59,8 +63,6 @@ interface KvmOptions {
   readonly kernel?: HostKernel;
   /** Replaces `tracker=auto` for the guests. */
   readonly tracker?: 'kvm-log';
-  /** Prefixes of QEMU tests that belong to other suites and also run in this one. */
-  readonly repeats?: readonly string[];
   /** Other Rust tests that also run in this suite: Cargo's target selection and a name filter. */
   readonly binaries?: readonly { readonly target: readonly string[]; readonly filter?: string }[];
 }
@@ -95,7 +97,26 @@ export const DEFAULT_SUITE: Suite = {
   checks: ['lint', 'cargo-build', 'simulator', 'cargo', 'preload'],
   qemu: [...modules('output_commit', 'failover', 'role_reversal'), 'disks::replicated_disk_keeps'],
   vitest: ['test/', scenarios('default')],
+  // The lint checks every file.
+  reads: [''],
 };
+
+/** A part of the gate. It repeats tests of slower suites, so a run of all long suites leaves it out. */
+export const CORE_SUITE: Suite = {
+  name: 'core',
+  description: 'Process crashes in a cluster, and the invariants on QEMU that npm test leaves out',
+  packages: CLUSTER,
+  qemu: [],
+  vitest: [],
+  repeats: [
+    ...modules('fencing_confirmation', 'torn_transactions', 'power_off'),
+    ...['trackers::replica_ram_matches', 'disks::shared_disk_keeps', 'disks::unacknowledged_writes'],
+    `${scenarios('faults')}crash.test.ts`,
+  ],
+};
+
+/** `npm run test:long -- --gate` */
+export const GATE: readonly string[] = ['default', 'core', 'witness', 'packages', 'tutorial', 'upgrade'];
 
 /** `npm run test:long` */
 export const LONG_SUITES: readonly Suite[] = [
@@ -131,7 +152,8 @@ export const LONG_SUITES: readonly Suite[] = [
     packages: [],
     images: ['guest-pc'],
     qemu: modules('networks::host_vm'),
-    kvm: { kernel: 'debian-13', repeats: modules('networks::filters', 'networks::ports') },
+    repeats: modules('networks::filters', 'networks::ports'),
+    kvm: { kernel: 'debian-13' },
   },
   {
     name: 'rdma',
@@ -168,7 +190,8 @@ export const LONG_SUITES: readonly Suite[] = [
     packages: ['ovmf'],
     images: ['guest-pc'],
     qemu: ['kvm_'],
-    kvm: { repeats: modules('kvm') },
+    repeats: modules('kvm'),
+    kvm: {},
   },
   {
     name: 'kvm-log',
@@ -176,7 +199,8 @@ export const LONG_SUITES: readonly Suite[] = [
     packages: ['ovmf'],
     images: ['guest-pc'],
     qemu: [],
-    kvm: { tracker: 'kvm-log', repeats: ['kvm_', ...modules('kvm')] },
+    repeats: ['kvm_', ...modules('kvm')],
+    kvm: { tracker: 'kvm-log' },
   },
   {
     name: 'kvm-log-6.1',
@@ -184,13 +208,15 @@ export const LONG_SUITES: readonly Suite[] = [
     packages: [],
     images: ['guest-pc'],
     qemu: [],
-    kvm: { kernel: 'debian-12', tracker: 'kvm-log', repeats: ['kvm_', ...modules('kvm')] },
+    repeats: ['kvm_', ...modules('kvm')],
+    kvm: { kernel: 'debian-12', tracker: 'kvm-log' },
   },
   {
     name: 'linux-6.1',
     description: "Dirty page tracking and a KVM guest on Debian 12's own kernel, in the host VM",
     packages: [],
     qemu: [],
+    repeats: ['kvm::no_page_that', 'kvm_guest::one_vcpu', 'trackers::ram_size'],
     kvm: {
       kernel: 'debian-12',
       binaries: [
@@ -198,7 +224,6 @@ export const LONG_SUITES: readonly Suite[] = [
         { target: ['--test', 'tracker_two_mappings'] },
         { target: ['--test', 'capture_allocation'] },
       ],
-      repeats: ['kvm::no_page_that', 'kvm_guest::one_vcpu', 'trackers::ram_size'],
     },
   },
   {
@@ -359,6 +384,7 @@ export const LONG_SUITES: readonly Suite[] = [
     images: ['debian-13', 'guest-pc', 'guest-tpm', 'host-vm'],
     memory_mib: 3600,
     vitest: [scenarios('backports')],
+    reads: ['native/tests/qemu/kvm'],
   },
   {
     name: 'apparmor',

@@ -1,12 +1,28 @@
-import { chmodSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  chmodSync,
+  mkdirSync,
+  mkdtempSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { commitAll } from '../fixtures/git.js';
+import { SUITES } from './select.js';
 import { readTree } from './tree.js';
 
 let root: string;
 const file = (name: string) => join(root, name);
+const digests = () => readTree(root)?.digests ?? {};
+
+function write(name: string, text: string): void {
+  mkdirSync(dirname(file(name)), { recursive: true });
+  writeFileSync(file(name), text);
+}
 
 beforeEach(() => {
   root = mkdtempSync(join(tmpdir(), 'kemari-tree-'));
@@ -23,12 +39,12 @@ test('a directory that is no checkout has no identity', () => {
 
 test('each kind of uncommitted change alters the digests, and committing it does not', () => {
   commitAll(root);
-  const seen = new Set([readTree(root)?.code]);
+  const seen = new Set([digests()['engine']]);
   const step = () => {
     const changed = readTree(root);
     expect(changed?.commit).toMatch(/^[\da-f]+-dirty$/);
-    expect(seen).not.toContain(changed?.code);
-    seen.add(changed?.code);
+    expect(seen).not.toContain(changed?.digests['engine']);
+    seen.add(changed?.digests['engine']);
     const commit = commitAll(root);
     expect(readTree(root)).toEqual({ ...changed, commit });
   };
@@ -53,11 +69,48 @@ test('an ignored file alters no digest', () => {
   expect(readTree(root)).toEqual(before);
 });
 
-test.for(['README.md', 'docs/plot.svg'])('%s alters only the digest of all files', (name) => {
+const SOURCES = {
+  'test/scenarios/ceph/ceph.test.ts': "import { step } from '../upgrade/procedure.js';",
+  'test/scenarios/upgrade/procedure.ts': "import {\n  shell,\n} from '../admin/shell.js';",
+  'test/scenarios/hooks.ts': "import { start } from './storage/start.js';",
+  'native/tests/qemu/xen/lifecycle.rs': 'use crate::media::screen;',
+};
+const ALL = SUITES.map(({ name }) => name);
+
+// The suite `default` lints every file.
+test.for<[string, string[]]>([
+  ['src/main.ts', ALL],
+  ['native/src/lib.rs', ALL],
+  ['test/lab/lab.ts', ALL],
+  ['native/tests/common/skip.rs', ALL],
+  ['native/tests/qemu/common/engine.rs', ALL],
+  ['native/tests/qemu/main.rs', ALL],
+  ['test/scenarios/storage/start.ts', ALL],
+  ['test/runner/durations.json', []],
+  ['.github/workflows/tests.yml', ['default']],
+  ['README.md', ['default', 'packages', 'tutorial']],
+  ['docs/plot.svg', ['default', 'packages', 'tutorial']],
+  ['test/fencing/decide.test.ts', ['default']],
+  ['test/actions/stop.agent.test.ts', ['default', 'agent']],
+  ['test/scenarios/upgrade/packages.test.ts', ['default', 'upgrade']],
+  ['test/scenarios/upgrade/build-previous.sh', ['default', 'upgrade']],
+  ['test/scenarios/upgrade/procedure.ts', ['default', 'ceph', 'upgrade']],
+  ['test/scenarios/admin/shell.ts', ['default', 'admin', 'ceph', 'upgrade']],
+  ['test/scenarios/faults/crash.test.ts', ['default', 'core', 'faults']],
+  ['native/tests/qemu/link.rs', ['default', 'engine']],
+  ['native/tests/qemu/media/drives.rs', ['default', 'devices', 'xen']],
+  ['native/tests/qemu/networks/ports.rs', ['default', 'networks', 'networks-host-vm']],
+  [
+    'native/tests/qemu/kvm/writer.s',
+    ['default', 'engine', 'kvm', 'kvm-log', 'kvm-log-6.1', 'linux-6.1', 'backports'],
+  ],
+  ['native/tests/disk_model/state.rs', ['default', 'models']],
+  ['native/tests/capture_allocation.rs', ['default', 'linux-6.1']],
+])('an edit of %s outdates exactly the suites that depend on it', ([name, outdated]) => {
+  for (const [source, text] of Object.entries({ [name]: '', ...SOURCES })) write(source, text);
   commitAll(root);
-  const before = readTree(root);
-  mkdirSync(file('docs'));
-  writeFileSync(file(name), 'edited');
-  expect(readTree(root)?.code).toBe(before?.code);
-  expect(readTree(root)?.all).not.toBe(before?.all);
+  const before = digests();
+  appendFileSync(file(name), '\nedited');
+  const after = digests();
+  expect(ALL.filter((suite) => after[suite] !== before[suite])).toEqual(outdated);
 });

@@ -3,31 +3,33 @@ import { createHash } from 'node:crypto';
 import { lstatSync, readFileSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { execaSync } from 'execa';
+import { importsOf, inputsOf } from './inputs.js';
+import { SUITES } from './select.js';
 import type { Suite } from './suites.js';
 
 export interface Tree {
   /** The commit of HEAD, with the suffix `-dirty` if the tree differs from it. */
   readonly commit: string;
-  /** The digest of all files that Git does not ignore. */
-  readonly all: string;
-  /** The digest of the same files without the manual. */
-  readonly code: string;
+  /** For the name of each suite, the digest of the files on which its result depends. */
+  readonly digests: Readonly<Record<string, string>>;
 }
 
-/** The digest of the files on which the result of `suite` depends. */
-export const digestFor = ({ ships_manual = false }: Suite, tree: Tree) =>
-  ships_manual ? tree.all : tree.code;
-
-const isManual = (name: string) => name.endsWith('.md') || name.startsWith('docs/');
+export function digestFor({ name }: Suite, tree: Tree): string {
+  const digest = tree.digests[name];
+  if (digest === undefined)
+    throw new Error(`the tree has no digest for the suite ${name}; run the command again`);
+  return digest;
+}
 
 const sha256 = (data: string | Buffer) => createHash('sha256').update(data).digest('hex');
 
 /** Undefined for a deleted file and for a nested repository. */
-function describeFile(path: string): string | undefined {
+function readEntry(path: string): { digest: string; text: string } | undefined {
   const stat = lstatSync(path, { throwIfNoEntry: false });
-  if (stat?.isSymbolicLink()) return `link ${readlinkSync(path)}`;
+  if (stat?.isSymbolicLink()) return { digest: `link ${readlinkSync(path)}`, text: '' };
   if (!stat?.isFile()) return undefined;
-  return `${stat.mode & 0o100 ? 'program' : 'file'} ${sha256(readFileSync(path))}`;
+  const content = readFileSync(path);
+  return { digest: `${stat.mode & 0o100 ? 'program' : 'file'} ${sha256(content)}`, text: content.toString() };
 }
 
 /** Null if `root` is not a Git checkout. */
@@ -37,14 +39,22 @@ export function readTree(root: string): Tree | null {
   const list = git('ls-files', '-z', '--cached', '--others', '--exclude-standard');
   // An archive that was unpacked into an ignored directory of another repository lists no files.
   if (head.failed || list.failed || list.stdout === '') return null;
-  const files = [...new Set(list.stdout.split('\0'))]
-    .sort()
-    .map((name) => ({ name, content: describeFile(join(root, name)) }))
-    .filter(({ content }) => content !== undefined);
+  const names = [...new Set(list.stdout.split('\0'))].sort();
+  const files = names.flatMap((name) => {
+    const entry = readEntry(join(root, name));
+    return entry === undefined ? [] : [{ name, ...entry }];
+  });
+  const imports = new Map(files.map(({ name, text }) => [name, importsOf(name, text, names)]));
+  const digestOf = (inputs: ReadonlySet<string>) =>
+    sha256(
+      JSON.stringify(
+        files.filter(({ name }) => inputs.has(name)),
+        ['name', 'digest'],
+      ),
+    );
   const is_dirty = git('--no-optional-locks', 'status', '--porcelain', '--untracked-files').stdout !== '';
   return {
     commit: head.stdout + (is_dirty ? '-dirty' : ''),
-    all: sha256(JSON.stringify(files)),
-    code: sha256(JSON.stringify(files.filter(({ name }) => !isManual(name)))),
+    digests: Object.fromEntries(SUITES.map((suite) => [suite.name, digestOf(inputsOf(suite, imports))])),
   };
 }
