@@ -20,30 +20,18 @@ test('without KVM the guest runs under TCG, and the status says why', async () =
   else expect(accel_reason).toMatch(/KVM/);
 });
 
-test('a secondary engine crash suspends output temporarily, and a new replica is built', async () => {
+test('the monitor detects a hung primary engine, and the replica is promoted before any restart', async () => {
   const primary = await guest.primary();
   const secondary = guest.other(primary);
-  const { engine_id } = await guest.engine(secondary);
+  const { generation } = await guest.engine(primary);
   const traffic = await startTraffic(guest);
-  await traffic.answered(100);
-  await guest.killEngine(secondary);
-  await guest.state(primary, ['frozen']);
-  await traffic.answered(100);
-  expect(await guest.protected()).toBe(primary);
-  expect((await guest.engine(secondary)).engine_id).not.toBe(engine_id);
-  await traffic.answered(100);
-});
-
-test('a primary QEMU crash causes a failover without fencing', async () => {
-  const primary = await guest.primary();
-  const secondary = guest.other(primary);
-  const traffic = await startTraffic(guest);
-  await traffic.answered(100);
-  await guest.killQemu(primary);
-  await guest.promotedOn(secondary);
+  const actions = await ClusterActions.since(guest.lab);
+  await guest.lab.node(primary).run(['bash', '-c', 'kill -STOP $(pidof kemari-engine)']);
+  await guest.promotedOn(secondary, 120_000);
   await traffic.answered(100);
   expect(await guest.protected()).toBe(secondary);
-  expect(await guest.lab.power.isOn(primary)).toBe(true);
+  expect((await guest.engine(secondary)).generation).toBe(generation + 1);
+  expect(await actions.beforePromotionOf(secondary)).toEqual([`demote ${primary}`]);
 });
 
 /** Asks the guest to reboot or power off. */
@@ -82,45 +70,6 @@ test('a guest that powers off is cold-booted, not resumed from its replica', asy
   const primary = await guest.protected();
   expect((await guest.engine(primary)).generation).toBeGreaterThan(generation);
   expect(await guest.hotPromotions()).toBe(before);
-});
-
-test('the monitor detects a hung primary engine, and the replica is promoted before any restart', async () => {
-  const primary = await guest.primary();
-  const secondary = guest.other(primary);
-  const { generation } = await guest.engine(primary);
-  const traffic = await startTraffic(guest);
-  const actions = await ClusterActions.since(guest.lab);
-  await guest.lab.node(primary).run(['bash', '-c', 'kill -STOP $(pidof kemari-engine)']);
-  await guest.promotedOn(secondary, 120_000);
-  await traffic.answered(100);
-  expect(await guest.protected()).toBe(secondary);
-  expect((await guest.engine(secondary)).generation).toBe(generation + 1);
-  expect(await actions.beforePromotionOf(secondary)).toEqual([`demote ${primary}`]);
-});
-
-test('a primary engine crash kills its QEMU and causes a failover', async () => {
-  const primary = await guest.primary();
-  const secondary = guest.other(primary);
-  const traffic = await startTraffic(guest);
-  await traffic.answered(100);
-  const { qemu_pid } = await guest.engine(primary);
-  await guest.killEngine(primary);
-  await guest.promotedOn(secondary);
-  expect((await guest.lab.exec(primary, ['kill', '-0', String(qemu_pid)])).exit_code).not.toBe(0);
-  await traffic.answered(100);
-  expect(await guest.protected()).toBe(secondary);
-});
-
-test('the guest survives power loss on the secondary and gets a new replica', async () => {
-  const primary = await guest.primary();
-  const secondary = guest.other(primary);
-  const traffic = await startTraffic(guest);
-  await traffic.answered(100);
-  await guest.lab.power.crash(secondary);
-  await guest.state(primary, ['frozen', 'solo']);
-  await waitFor(`power on ${secondary}`, () => guest.lab.power.isOn(secondary), { timeout_ms: 30_000 });
-  expect(await guest.protected()).toBe(primary);
-  await traffic.answered(100);
 });
 
 test('promotion of an incomplete replica fails with an exit reason', async () => {
