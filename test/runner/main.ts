@@ -1,5 +1,5 @@
 // The test runner, called by run.sh.
-// usage: main.ts list | record-durations | status test-long [ARGUMENT...] | needs SCRIPT [ARGUMENT...] | run SCRIPT [ARGUMENT...]
+// usage: main.ts list | names | record-durations | status test-long [ARGUMENT...] | needs SCRIPT [ARGUMENT...] | run SCRIPT [ARGUMENT...]
 import { PROJECT } from '../lab/project.js';
 import { DURATIONS_FILE, describeDuration, readDurations, recordDurations } from './durations.js';
 import { scriptNeeds, suiteNeeds } from './needs.js';
@@ -112,6 +112,8 @@ async function runTests(): Promise<void> {
 try {
   if (command === 'list') {
     printList();
+  } else if (command === 'names') {
+    console.log(JSON.stringify(LONG_SUITES.map(({ name }) => name)));
   } else if (command === 'record-durations') {
     record();
   } else if (command === 'status') {

@@ -56,6 +56,11 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
     case 'fuzz':
       // libFuzzer is written in C++.
       return { memory_mib: 0, packages: [...COMPILER, 'g++'], targets: ['fuzz'] };
+    case 'setup':
+      // ci.sh runs the selftest afterwards.
+      return hasKvm()
+        ? withGuests([], ['build'])
+        : withGuests(HOST_VM.packages, ['build', ...HOST_VM.images], HOST_VM.memory_mib);
     case 'demo':
       return withGuests([...CLUSTER, ...QUORUM_DEVICE], ['build']);
     case 'chaos': {

@@ -29,6 +29,14 @@ require_tun() { # [DEVICE]
 	return 1
 }
 
+# Some hosts have a /dev/kvm without hardware virtualization, which cannot boot Linux.
+require_kvm() { # [DEVICE [CPUINFO]]
+	local device=${1:-/dev/kvm}
+	[ -c "$device" ] && { : <>"$device"; } 2>/dev/null && grep -Eq '^flags\s*:.* (vmx|svm)( |$)' "${2:-/proc/cpuinfo}" && return
+	echo "KVM is unavailable, because $device cannot be opened or the CPU lacks vmx and svm: use a machine with KVM, or pass --host-vm before the step."
+	return 1
+}
+
 require_namespaces() { # [UNSHARE]
 	"${1:-unshare}" --net --mount --pid --uts --ipc --fork true 2>/dev/null && return
 	echo "Failed to create network, mount and PID namespaces for the test hosts: use a dedicated machine or a container with --privileged."

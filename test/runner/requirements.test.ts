@@ -18,6 +18,8 @@ test.each([
   ['a kernel without write tracking', 'require_write_tracking false', /userfaultfd.*boot Linux 6\.1/],
   ['no TUN device', 'require_tun /nowhere/tun', /\/nowhere\/tun cannot be opened.*modprobe tun/],
   ['a TUN device that is a file', 'require_tun /etc/hostname', /\/etc\/hostname cannot be opened/],
+  ['no KVM device', 'require_kvm /nowhere/kvm <(echo "flags : vmx")', /\/nowhere\/kvm cannot.*--host-vm/],
+  ['a CPU without SVM', 'require_kvm /dev/null <(echo "flags : svm_lock")', /lacks vmx and svm/],
   ['no namespaces', 'require_namespaces false', /Failed to create.*namespaces.*--privileged/],
   ['no overlayfs', 'require_overlay false', /overlayfs cannot be mounted.*modprobe overlay/],
   ['a full disk', 'require_disk / 999999999', /free disk space.*999999999 MiB are needed.*make room/],
@@ -36,6 +38,7 @@ test.each([
   ['root', 'require_root 0'],
   ['a recent Node.js 20', 'require_node v20.19.0'],
   ['Node.js 24', 'require_node v24.1.0'],
+  ['a device and a CPU with SVM', 'require_kvm /dev/null <(echo "flags : fpu svm")'],
   ['some disk', 'require_disk / 1'],
   ['some memory', 'require_memory 1'],
 ])('%s is accepted without output', async (_, call) => {

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Entry point of the npm scripts. Checks the host, installs and builds what needs.ts lists, and runs the script.
-# usage: run.sh demo|test|test-fast|test-long|bench|chaos|fuzz [ARGUMENT...]
+# usage: run.sh demo|test|test-fast|test-long|bench|chaos|fuzz|setup [ARGUMENT...]
 set -euo pipefail
 here=$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")
 cd "$here/../.."
@@ -11,9 +11,9 @@ cd "$here/../.."
 
 script=${1:-}
 case $script in
-demo | test | test-fast | test-long | bench | chaos | fuzz) shift ;;
+demo | test | test-fast | test-long | bench | chaos | fuzz | setup) shift ;;
 *)
-	echo "usage: run.sh demo|test|test-fast|test-long|bench|chaos|fuzz [ARGUMENT...]" >&2
+	echo "usage: run.sh demo|test|test-fast|test-long|bench|chaos|fuzz|setup [ARGUMENT...]" >&2
 	exit 2
 	;;
 esac
@@ -59,5 +59,6 @@ done
 case $script in
 demo | bench | chaos) exec node "$here/bundled.mjs" "$script" "$@" ;;
 fuzz) exec node "$here/fuzz.mjs" run "$@" ;;
+setup) ;;
 *) exec node "$here/bundled.mjs" runner run "$script" "$@" ;;
 esac

@@ -66,7 +66,8 @@ test('no other long suite names a Markdown file, nor does a helper', () => {
   );
   const mayRead = (file: string) => {
     const suite = file.endsWith('.test.ts') ? suiteOf('vitest', file) : undefined;
-    return suite === DEFAULT_SUITE || suite?.ships_manual === true;
+    // No suite runs test/manual, which writes the manual's samples.
+    return file.startsWith('test/manual/') || suite === DEFAULT_SUITE || suite?.ships_manual === true;
   };
   const users = sources.filter((file) => /^(?! *(?:\/\/|\/?\*)).*\.md['"`]/m.test(read(file)));
   expect(users).toContain('test/docs.test.ts');
