@@ -8,6 +8,8 @@ export interface ForceBootOptions {
   readonly resource: string;
   readonly dry_run: boolean;
   readonly json: boolean;
+  /** See {@link forceBoot}. */
+  readonly discardReplica?: () => Promise<void>;
 }
 
 /** `kemari force-boot` */
@@ -15,7 +17,7 @@ export async function forceBootCommand(given: ForceBootOptions, env: Environment
   requireRoot('force-boot');
   const vm = await readConfiguredVm(given.resource, env);
   const { dry_run } = given;
-  const forced = await forceBoot(vm, dry_run);
+  const forced = await forceBoot(vm, dry_run, given.discardReplica);
   const [{ resource }, { node }] = [vm.paths, vm];
   const { absent, losses } = forced;
   const configuration = `The cluster configuration on ${node} replaces that of a returning node.`;

@@ -7,7 +7,7 @@ import { limits } from '../common/limits.js';
 import { descendants, type Element } from '../common/xml.js';
 import { readVm } from '../config/read-config.js';
 import { replicatedDisks, sharedDisks } from '../config/replicated-disks.js';
-import { readSettings, type VmSettings } from '../doctor/settings.js';
+import { hasWitness, readSettings, type VmSettings } from '../doctor/settings.js';
 import { isYes, nodeNamesById } from '../pacemaker/cib.js';
 import { parseCmap } from '../pacemaker/corosync-links.js';
 import { fencingWaitsOf } from '../pacemaker/early-promotion.js';
@@ -79,7 +79,7 @@ async function readEnd(path: string): Promise<string> {
 }
 
 async function inspectVm(cib: Element, vm: VmSettings): Promise<VmEvidence> {
-  const has_witness = /[^\s;,]/.test(vm.environment['OCF_RESKEY_witness'] ?? '');
+  const has_witness = hasWitness(vm);
   const values = has_witness ? [...(await queryAttributes(witnessAttribute(vm.id))).values()] : [];
   const reports = values.flatMap((text) => parseWitnessReport(text) ?? []);
   return {

@@ -176,8 +176,8 @@ export const limits = {
   cib_hold_promotion_ms: 5_000,
   /** An armed replica that has waited this long for the fencing is worth a warning. */
   late_promotion_ms: 5_000,
-  /** How long the quorum device prefers a primary that has the grant. By default, it drops a lost node within 12 s. */
-  tie_break_ms: 60_000,
+  /** How long a promote waits for another node while no fence action is pending, and the interval of that check. */
+  blocked_promotion_ms: 1_000,
   /** Interval of the guest's announcements until the old primary is fenced. */
   announce_ms: 2_000,
   /** Age at which a network fault moves the guest. It exceeds the time that the other node needs to publish the same fault. */

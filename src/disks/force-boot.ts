@@ -27,15 +27,24 @@ export interface Forced {
 
 /**
  * Makes this node's disks the newest ones, so that Pacemaker boots the guest here. Writes to no disk of the guest.
+ * @param discardReplica empties the local instance once nothing else forbids the boot
  * @throws AgentError refused
  */
-export async function forceBoot(vm: ConfiguredVm, isDryRun: boolean): Promise<Forced> {
-  const evidence = await collectEvidence(vm);
+export async function forceBoot(
+  vm: ConfiguredVm,
+  isDryRun: boolean,
+  discardReplica?: () => Promise<void>,
+): Promise<Forced> {
+  const evidence: ForceEvidence = {
+    ...(await collectEvidence(vm)),
+    ...(discardReplica && { local: 'empty' }),
+  };
   const decision = decideForceBoot(evidence);
   if (decision.kind === 'refuse') throw new AgentError('refused', decision.reason);
   const { record, absent, losses } = decision;
   const { generation } = record;
   if (!isDryRun) {
+    await discardReplica?.();
     // The CIB of a returning node could otherwise replace this one, together with the fencing constraint.
     if (absent.length > 0) await raiseAdminEpoch(eraOf(generation));
     await writeForcedBoot(vm.paths, record);

@@ -1,5 +1,8 @@
 import { parseCmap } from '../pacemaker/corosync-links.js';
 
+/** The defaults of corosync.conf(5) and corosync-qdevice(8). */
+export const DEFAULT_TIMERS = { token_ms: 3000, device_ms: 10_000 } as const;
+
 /** The Corosync settings that decide the outcome of a network partition. */
 export interface CorosyncSettings {
   /** One of two nodes has quorum. */
@@ -12,6 +15,8 @@ export interface CorosyncSettings {
   readonly links: readonly (readonly string[])[];
   /** Time until a failed node is removed from the membership. */
   readonly detection_ms: number | undefined;
+  /** The token or the quorum device's timeout is shorter than its default. */
+  readonly has_short_timers: boolean;
 }
 
 /** Parses the output of `corosync-cmapctl`. */
@@ -33,5 +38,8 @@ export function readCorosync(output: string): CorosyncSettings {
     qdevice: map.has('quorum.device.model'),
     links: [...nodes.values()],
     detection_ms: Number.isFinite(detection_ms) ? detection_ms : undefined,
+    has_short_timers:
+      Number(map.get('totem.token')) < DEFAULT_TIMERS.token_ms ||
+      Number(map.get('quorum.device.timeout')) < DEFAULT_TIMERS.device_ms,
   };
 }

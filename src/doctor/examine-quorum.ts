@@ -35,7 +35,7 @@ function examineVotes(
   if (no_quorum_policy === 'ignore')
     wrong.push({
       says: 'no-quorum-policy is ignore: an isolated node fences the other nodes and takes over their resources',
-      remedy: 'pcs property set no-quorum-policy=stop',
+      remedy: 'pcs property set no-quorum-policy=freeze',
     });
   if (isPair && !corosync.two_node)
     wrong.push({

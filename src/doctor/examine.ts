@@ -1,10 +1,11 @@
 import { unavailability } from '../pacemaker/obstacles.js';
 import { examineFencing } from './examine-fencing.js';
 import { examineQuorum } from './examine-quorum.js';
+import { examineQuorumLoss } from './examine-quorum-loss.js';
 import { examineRace } from './examine-race.js';
 import { examineSchema } from './examine-schema.js';
 import { examineVm } from './examine-vm.js';
-import { examineWitness } from './examine-witness.js';
+import { examineFailureLimit, examineWitness } from './examine-witness.js';
 import type { DoctorEvidence, Finding } from './finding.js';
 
 /** Runs all checks. Pure. */
@@ -13,11 +14,13 @@ export function examine(evidence: DoctorEvidence): readonly Finding[] {
     ...examineNodes(evidence),
     ...examineFencing(evidence),
     ...examineQuorum(evidence),
+    ...examineQuorumLoss(evidence),
     ...examineRace(evidence),
     ...examineRecords(evidence),
     ...examineSchema(evidence.settings),
     ...evidence.settings.vms.flatMap((vm) => examineVm(vm, evidence)),
     ...examineWitness(evidence),
+    ...evidence.settings.vms.flatMap(examineFailureLimit),
   ];
 }
 

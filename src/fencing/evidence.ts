@@ -36,6 +36,8 @@ export interface WitnessEvidence {
   readonly peer: string;
   /** The grant alone is enough. */
   readonly is_armed: boolean;
+  /** The witness still hears the peer, so it would not grant an early claim. */
+  readonly hears_peer?: boolean;
   /** Why this node cannot get the grant at present. */
   readonly refusal?: string | undefined;
   /** The peer is a member again, but Pacemaker has not probed it yet. */

@@ -101,8 +101,9 @@ to root.`,
     fallback: '',
     short: 'Hosts that run a witness',
     long: `The hosts that run "kemari witness", each as HOST or HOST:PORT. With a witness, the guest continues after a
-node failure without waiting for the fencing. Name the host of the quorum device, or all nodes of a larger cluster:
-"n1 n2 n3". The two nodes of the VM use the first other host that answers. They read the key witness.key from the
+node failure without waiting for the fencing. Name the host of the quorum device, if there is one. In a cluster
+of three to five nodes, also name all nodes: "n1 n2 n3". The two nodes of the VM use the host of the quorum device.
+Without a device, they use the first other node that answers. They read the key witness.key from the
 directory of the sync key. "kemari tune" sets this parameter.`,
   }),
   sync_mode: parameter({

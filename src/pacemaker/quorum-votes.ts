@@ -8,6 +8,8 @@ export interface QuorumVotes {
   /** With auto_tie_breaker, half of the votes can be enough. */
   readonly has_tie_breaker: boolean;
   readonly members: readonly {
+    /** Corosync's node id. */
+    readonly id: number;
     readonly name: string;
     readonly votes: number;
     /** Whether the quorum device votes for this node. Undefined if no node has registered a device. */
@@ -21,11 +23,11 @@ export function readVotes(output: string): QuorumVotes | undefined {
   const [total, needed] = [field('Total votes'), field('Quorum')].map((text) => Number.parseInt(text, 10));
   if (total === undefined || needed === undefined || Number.isNaN(total + needed)) return undefined;
   // The device column is "A,V,NMW" for a node that has the vote. The device itself is listed with node id 0.
-  const rows = output.matchAll(/^ *[1-9]\d* +(\d+) +(?:(NR|N?A,N?V,N?MW) +)?(\S+)/gm);
+  const rows = output.matchAll(/^ *([1-9]\d*) +(\d+) +(?:(NR|N?A,N?V,N?MW) +)?(\S+)/gm);
   return {
     ...{ total, needed, has_tie_breaker: field('Flags').includes('AutoTieBreaker') },
-    members: [...rows].map(([, votes, device, name = '']) => ({
-      ...{ name, votes: Number(votes) },
+    members: [...rows].map(([, id, votes, device, name = '']) => ({
+      ...{ id: Number(id), name, votes: Number(votes) },
       has_device_vote: device?.startsWith('A,V,'),
     })),
   };

@@ -94,6 +94,9 @@ async function perform(
       return {};
     case 'disarm':
       return { was_bound: await supervisor.disarm(request.force) };
+    case 'discard-replica':
+      await supervisor.discardReplica();
+      return {};
     case 'fencing':
       return { ...(await supervisor.fencing()) };
     case 'freeze':

@@ -59,7 +59,7 @@ export class Supervisor {
       if (this.#coordinator.isNeeded(engine)) void this.#coordinator.watch();
       this.#reporter.see(engine);
       if (engine.state === 'empty') void this.#settings.checkDomain();
-      this.#witness.armer.poke();
+      this.#witness.poke();
     });
     this.#witness = new WitnessCoordinator(parts, this.#state, () => this.#coordinator.continueEarly());
     this.#reporter = new ConditionReporter(parts, this.#state);
@@ -75,9 +75,7 @@ export class Supervisor {
     );
     this.#promoter = new Promoter(parts, this.#state, this.#coordinator, this.#witness);
     this.#demoter = new Demoter(parts, this.#state, this.#coordinator);
-    this.#settings = new SettingsReconciler(parts, this.#state, (values) =>
-      this.#witness.armer.configure(values),
-    );
+    this.#settings = new SettingsReconciler(parts, this.#state, (values) => this.#witness.configure(values));
     this.#stopper = new Stopper(parts, this.#state, this.#coordinator);
     this.#sigterm = new SigtermWatch(parts, this.#state, this.#coordinator, (shutdownMs, mode) =>
       this.stop(shutdownMs, mode),
@@ -93,7 +91,7 @@ export class Supervisor {
   /** Runs about once a second. The refresh is skipped while the queue is busy. */
   tick(): void {
     this.#reporter.tick();
-    this.#witness.armer.poke();
+    this.#witness.poke();
     if (this.#state.phase === 'lost') void this.#coordinator.watch();
     if (this.#state.phase !== 'running') return;
     if (!this.#promoter.isInProgress) this.#settings.tick();
@@ -187,6 +185,12 @@ export class Supervisor {
   /** See {@link WitnessCoordinator.disarm}. */
   disarm(force: boolean): Promise<boolean> {
     return this.#witness.disarm(force);
+  }
+
+  /** See {@link WitnessCoordinator.discardReplica}. */
+  async discardReplica(): Promise<void> {
+    await this.#witness.discardReplica();
+    this.#state.refreshSoon();
   }
 
   /** @param shutdownMs the graceful shutdown timeout for an unhealthy guest, which is not switched over */

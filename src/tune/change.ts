@@ -3,7 +3,8 @@ export type CommandLine = readonly [program: string, ...args: string[]];
 
 export interface Change {
   /** Identifies the kind of change. */
-  readonly id: 'witness' | 'requires' | 'property' | 'ping-timers' | 'token' | 'quorum-device';
+  readonly id:
+    'witness' | 'requires' | 'migration-threshold' | 'property' | 'ping-timers' | 'token' | 'quorum-device';
   readonly summary: string;
   readonly benefit: string;
   readonly risk: string;
@@ -19,7 +20,7 @@ export interface Change {
 /** A gain that `kemari tune --apply` does not take. */
 export interface Advice {
   /** Set if tune refuses this change because it is unsafe. */
-  readonly refused?: Exclude<Change['id'], 'property' | 'ping-timers'>;
+  readonly refused?: Exclude<Change['id'], 'migration-threshold' | 'property' | 'ping-timers'>;
   readonly reason: string;
   readonly next_step: string;
 }

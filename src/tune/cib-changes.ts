@@ -24,32 +24,75 @@ export function witnessChange(vms: readonly (readonly [id: string, hosts: readon
     id: 'witness',
     summary: `Set witness=${[...values].join(' or ')} for ${vms.map(([id]) => id).join(', ')}`,
     benefit: "After a node failure, the witness's grant replaces the wait for the fencing.",
-    risk: 'If the witness and a node fail at the same time, the guest waits for one of them or for "kemari disarm".',
+    risk: 'If the witness and a node fail at the same time, the guest waits for one of them or for "kemari disarm". If a secondary stalls for a second, the guest is unprotected until a new initial sync has ended.',
     other_resources: 'None.',
     commands: vms.map(([id, hosts]) => setOnPrimitive(id, [], 'witness', hosts.join(' '))),
     undo: vms.map(([id]) => setOnPrimitive(id, [], 'witness', undefined)),
   };
 }
 
-/** The primitive's value overrides all others, and does not reach the other members of a group. */
-export function requiresChange(vms: readonly VmSettings[]): Change {
-  const own = ({ resource: { path } }: VmSettings) =>
-    path.slice(-1).map((primitive) => pairsOf(primitive, 'meta_attributes').get('requires'))[0];
+/** Removes the witness from VMs whose cluster does not support one. */
+export function witnessRemoval(vms: readonly VmSettings[]): Change {
   return {
-    id: 'requires',
-    summary: `Set the meta attribute requires=quorum for ${vms.map(({ id }) => id).join(', ')}`,
+    id: 'witness',
+    summary: `Remove the parameter witness from ${idsOf(vms)}`,
+    benefit: 'The witness and the quorum cannot choose different nodes.',
+    risk: 'After a node failure, the guest waits for the fencing.',
+    other_resources: 'None.',
+    commands: vms.map(({ id }) => setOnPrimitive(id, [], 'witness', undefined)),
+    undo: vms.map(({ id, environment }) =>
+      setOnPrimitive(id, [], 'witness', environment['OCF_RESKEY_witness']),
+    ),
+  };
+}
+
+const idsOf = (vms: readonly VmSettings[]): string => vms.map(({ id }) => id).join(', ');
+
+/** The primitive's value overrides all others, and does not reach the other members of a group. */
+function metaChange(
+  vms: readonly VmSettings[],
+  name: 'requires' | 'migration-threshold',
+  value: string,
+): Pick<Change, 'id' | 'summary' | 'commands' | 'undo'> {
+  const own = ({ resource: { path } }: VmSettings) =>
+    path.slice(-1).map((primitive) => pairsOf(primitive, 'meta_attributes').get(name))[0];
+  return {
+    id: name,
+    summary: `Set the meta attribute ${name}=${value} for ${idsOf(vms)}`,
+    commands: vms.map(({ id }) => setOnPrimitive(id, ['--meta'], name, value)),
+    undo: vms.map((vm) => setOnPrimitive(vm.id, ['--meta'], name, own(vm))),
+  };
+}
+
+export function requiresChange(vms: readonly VmSettings[]): Change {
+  return {
+    ...metaChange(vms, 'requires', 'quorum'),
     benefit: 'Pacemaker promotes the replica while the fencing runs.',
-    risk: 'Without a grant, the promote action waits for the fencing, and that time counts against its timeout.',
-    other_resources: 'None. They still wait for the fencing.',
-    commands: vms.map(({ id }) => setOnPrimitive(id, ['--meta'], 'requires', 'quorum')),
-    undo: vms.map((vm) => setOnPrimitive(vm.id, ['--meta'], 'requires', own(vm))),
+    risk: 'If there is no grant and the fencing fails or starts late, Pacemaker records a failed promote action. It keeps the replica and promotes it after the fencing.',
+    other_resources:
+      'They still wait for the fencing. In that case, the next fencing attempt starts up to about 2 s later.',
+  };
+}
+
+export function thresholdChange(vms: readonly VmSettings[]): Change {
+  return {
+    ...metaChange(vms, 'migration-threshold', 'INFINITY'),
+    benefit: 'A promote action that cannot proceed may fail early, and Pacemaker still keeps the replica.',
+    risk: 'Repeated failures no longer ban the VM from a node. A failed start still does.',
+    other_resources: 'None.',
   };
 }
 
 const PROPERTIES = {
+  'no-quorum-policy': {
+    benefit: 'A node that loses quorum keeps its guests, instead of shutting them down.',
+    risk: 'A node that is cut off runs its guests until it is fenced. An unprotected guest keeps answering there.',
+    other_resources:
+      'They also keep running on a node without quorum, until that node is fenced. One that does not require fencing can run on two nodes meanwhile.',
+  },
   'transition-delay': {
     benefit: "The scheduler sees all effects of a node's loss at once, so none postpones the promotion.",
-    risk: 'None.',
+    risk: 'Each fencing attempt and each failover starts that much later.',
     other_resources: 'Every reaction of the cluster starts that much later.',
   },
   'load-threshold': {

@@ -1,11 +1,26 @@
 // Decides what `kemari tune` changes, and predicts the gaps before and after. Pure.
 import { advisedActionLimit } from '../doctor/examine-throttle.js';
+import { canLoseQuorum, SBD_RESET } from '../doctor/examine-quorum-loss.js';
 import type { VmSettings } from '../doctor/settings.js';
 import { timeOf } from '../pacemaker/fencing-settings.js';
-import { advisedTransitionDelay, EARLY_PROPERTIES, type FencingWait } from '../pacemaker/early-promotion.js';
+import {
+  advisedTransitionDelay,
+  demotesAfterPromote,
+  EARLY_PROPERTIES,
+  hasFailureLimit,
+  type FencingWait,
+} from '../pacemaker/early-promotion.js';
 import { operationHazards } from '../pacemaker/hazards.js';
+import { topologyObstacle } from '../witness/topology.js';
 import type { Advice, Change, Proposal } from './change.js';
-import { propertyChange, requiresChange, witnessChange, type Property } from './cib-changes.js';
+import {
+  propertyChange,
+  requiresChange,
+  thresholdChange,
+  witnessChange,
+  witnessRemoval,
+  type Property,
+} from './cib-changes.js';
 import type { FenceTime, GapEvidence, TuneEvidence, VmEvidence } from './evidence.js';
 import { expectedGaps, type GapInputs, type Gaps } from './gap.js';
 import { planTimers, timersOf } from './timers.js';
@@ -68,26 +83,29 @@ function reloadObstacle({ id, resource, nodes_without_reload }: VmSettings): Adv
   };
 }
 
-/** Without a grant, a promotion that precedes the fencing can time out. That must not cost the replica. */
-function promoteObstacle({ waits }: VmEvidence, { id, resource }: VmSettings): Advice | undefined {
-  const promote = resource.operations.find(({ name }) => name === 'promote');
-  if (promote?.on_fail === 'demote' || !waits.some(({ cause }) => cause === 'requires')) return undefined;
+/** A promotion that gets no grant can fail. That must not cost the replica. */
+function promoteObstacle({ id, resource }: VmSettings, refused: 'witness' | 'requires'): Advice | undefined {
+  if (demotesAfterPromote(resource)) return undefined;
   return {
-    refused: 'requires',
-    reason: `the promote operation of ${id} lacks on-fail=demote, so Pacemaker would discard the replica if the fencing failed`,
+    refused,
+    reason: `the promote operation of ${id} lacks on-fail=demote, so Pacemaker would discard the replica if it had to wait`,
     next_step: 'give it on-fail=demote, then run kemari tune again; kemari doctor shows the command',
   };
 }
 
 function planVm(evidence: TuneEvidence, vm: VmEvidence, settings: VmSettings): VmPlan {
-  const found = vm.has_witness
+  const keeps_witness = vm.has_witness && !topologyObstacle(evidence.cmap, evidence.settings.nodes.length);
+  const found = keeps_witness
     ? undefined
     : chooseWitness(evidence, evidence.searches.get(vm.id) ?? { answering: [] });
-  const choice = found && 'hosts' in found ? (reloadObstacle(settings) ?? found) : found;
+  const choice =
+    found && 'hosts' in found
+      ? (reloadObstacle(settings) ?? promoteObstacle(settings, 'witness') ?? found)
+      : found;
   const hosts = choice && 'hosts' in choice ? choice.hosts : undefined;
   const lasting = vm.waits.filter((wait) => !isRemovable(wait));
   const advice: Advice[] = choice && 'reason' in choice ? [choice] : [];
-  if (vm.has_witness && vm.unarmed_reason !== undefined)
+  if (keeps_witness && vm.unarmed_reason !== undefined)
     advice.push({
       reason: `${vm.id} is not armed: ${vm.unarmed_reason}`,
       next_step: `kemari status ${vm.id}`,
@@ -101,11 +119,13 @@ function planVm(evidence: TuneEvidence, vm: VmEvidence, settings: VmSettings): V
     for (const { cause, reason, next_step } of lasting)
       advice.push({ ...(cause === 'unfencing' && { refused: 'requires' }), reason, next_step });
   const unsafe =
-    vm.disk_wait === undefined && lasting.length === 0 ? promoteObstacle(vm, settings) : undefined;
+    keeps_witness && vm.disk_wait === undefined && lasting.length === 0
+      ? promoteObstacle(settings, 'requires')
+      : undefined;
   if (unsafe) advice.push(unsafe);
   return {
     ...{ vm, settings, hosts, advice },
-    gets_witness: vm.has_witness || hosts !== undefined,
+    gets_witness: keeps_witness || hosts !== undefined,
     can_be_early: vm.disk_wait === undefined && lasting.length === 0 && !unsafe,
   };
 }
@@ -132,6 +152,16 @@ function planProperties(evidence: TuneEvidence, early: readonly VmPlan[]): Map<P
   return values;
 }
 
+/** Shorter timers make a loss of quorum more likely, so this change precedes all others. */
+function planQuorumLoss({ settings, cmap, properties }: TuneEvidence): Proposal {
+  if (!canLoseQuorum(settings, cmap.has('quorum.device.model'))) return { changes: [], advice: [] };
+  const policy = properties.get('no-quorum-policy');
+  return {
+    changes: policy === 'freeze' ? [] : [propertyChange('no-quorum-policy', 'freeze', policy)],
+    advice: settings.diskless ? [SBD_RESET] : [],
+  };
+}
+
 /** @param token_ms the value of `--token` */
 export function planTuning(evidence: TuneEvidence, token_ms?: number): Plan {
   const plans = evidence.vms.flatMap((vm) =>
@@ -142,19 +172,31 @@ export function planTuning(evidence: TuneEvidence, token_ms?: number): Plan {
   const requires = early.filter(({ vm }) => vm.waits.some(({ cause }) => cause === 'requires'));
   const properties = planProperties(evidence, early);
   const timing = planTimers(evidence, token_ms);
+  const quorum = planQuorumLoss(evidence);
+  const settingsOf = (isWanted: (plan: VmPlan) => boolean) =>
+    plans.filter(isWanted).map(({ settings }) => settings);
+  const limited = settingsOf(
+    ({ gets_witness, settings }) => gets_witness && hasFailureLimit(settings.resource),
+  );
+  const unsupported = settingsOf(
+    ({ vm, gets_witness, settings }) => vm.has_witness && !gets_witness && !reloadObstacle(settings),
+  );
   const changes: Change[] = [
+    ...quorum.changes,
     ...timing.changes,
+    ...(limited.length > 0 ? [thresholdChange(limited)] : []),
+    ...(unsupported.length > 0 ? [witnessRemoval(unsupported)] : []),
     // The reloads run while Pacemaker's limits still apply.
     ...(witnesses.length > 0 ? [witnessChange(witnesses)] : []),
     ...[...properties].map(([name, value]) => propertyChange(name, value, evidence.properties.get(name))),
     ...(requires.length > 0 ? [requiresChange(requires.map(({ settings }) => settings))] : []),
   ];
-  const advice = [...timing.advice, ...plans.flatMap((plan) => plan.advice)];
-  const forecast = ({ vm, hosts, can_be_early }: VmPlan): VmForecast => {
+  const advice = [...quorum.advice, ...timing.advice, ...plans.flatMap((plan) => plan.advice)];
+  const forecast = ({ vm, hosts, gets_witness, can_be_early }: VmPlan): VmForecast => {
     const now = inputsOf(evidence, vm);
     const delay_ms = timeOf(properties.get('transition-delay')) || now.transition_delay_ms;
     const tuned = { ...now, timers: timing.timers, transition_delay_ms: delay_ms, waits: !can_be_early };
-    const is_armed = now.is_armed || hosts !== undefined;
+    const is_armed = (now.is_armed && gets_witness) || hosts !== undefined;
     return {
       resource: vm.id,
       now: expectedGaps(now),

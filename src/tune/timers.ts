@@ -1,4 +1,6 @@
 // Chooses Corosync's timers and the timeout of the quorum device. Pure.
+import { DEFAULT_TIMERS } from '../doctor/corosync.js';
+import { PREFERENCE_KEY } from '../pacemaker/device-preference.js';
 import type { Advice, Change, CommandLine, Proposal } from './change.js';
 import type { TuneEvidence } from './evidence.js';
 import { RELOAD, linksOf, pingObstacle, pingTimerChanges } from './ping-timers.js';
@@ -9,7 +11,7 @@ export const DEFAULT_TOKEN_MS = 1000;
 export const TOKEN_RANGE_MS = { min: 300, max: 60_000 } as const;
 
 /** The defaults of corosync.conf(5) and corosync-qdevice(8). */
-const COROSYNC = { token_ms: 3000, coefficient_ms: 650, retransmits: 4, join_ms: 50, device_ms: 10_000 };
+const COROSYNC = { ...DEFAULT_TIMERS, coefficient_ms: 650, retransmits: 4, join_ms: 50 };
 /** The default consensus timeout, and the lowest that is safe with three or more nodes, relative to the token. */
 const CONSENSUS_FACTOR = 1.2;
 /** Corosync refuses to start with a shorter timeout. */
@@ -17,6 +19,7 @@ const SHORTEST_TIMER_MS = 30;
 /** Larger clusters keep their token_coefficient. */
 const SMALL_CLUSTER_NODES = 5;
 /** corosync-qdevice sends a heartbeat after 0.8 times its timeout, and at most one per second. */
+const HEARTBEAT_FACTOR = 0.8;
 const SHORTEST_DEVICE_TIMEOUT_MS = 1250;
 /** corosync-qnetd drops a node within 1.2 times the timeout. With this factor, that ends before Corosync's detection. */
 const DEVICE_TIMEOUT_PER_TOKEN = 1.75;
@@ -98,8 +101,9 @@ function planToken(evidence: TuneEvidence, requested_ms: number | undefined): Ti
     id: 'token',
     summary: `Change Corosync's token timeout from ${now.token_ms} ms to ${token_ms} ms`,
     benefit: `Corosync detects a failed node after ${token_ms + timers.consensus_ms} ms instead of ${now.token_ms + now.consensus_ms} ms.`,
-    risk: `A node whose Corosync or network stalls for that long is fenced.${token_ms < DEFAULT_TOKEN_MS ? ' This token needs physical hosts and a network that only Corosync uses.' : ''}`,
-    other_resources: 'The same detection time applies to all resources.',
+    risk: `A node that stalls for longer than the new detection time is fenced, and so is a node whose network does. That can cost an unprotected guest.${token_ms < DEFAULT_TOKEN_MS ? ' This token needs physical hosts and a network that only Corosync uses.' : ''}`,
+    other_resources:
+      'The same detection time applies to all resources. Those on a fenced node restart elsewhere.',
     // A reload derives knet's ping timers from the previous token, so a second one must follow that of pcs.
     commands: [update(options.map(([name, value]) => `${name}=${value}`)), RELOAD],
     undo: [update(options.map(([name]) => `${name}=${cmap.get(`totem.${name}`) ?? ''}`)), RELOAD],
@@ -173,8 +177,9 @@ function planDevice(evidence: TuneEvidence, timers: Timers): TimerPlan {
     id: 'quorum-device',
     summary: `Change the quorum device's timeout from ${timers.device_ms} ms to ${device_ms} ms`,
     benefit: 'The surviving node has the vote as soon as Corosync has detected the failure.',
-    risk: 'A slow network to the quorum device suspends its vote sooner. The vote is also missing for a few seconds while pcs restarts corosync-qdevice.',
-    other_resources: 'They also recover sooner. The nodes keep quorum during the restart.',
+    risk: `A stall of the quorum device or its network for more than ${Math.round(HEARTBEAT_FACTOR * device_ms)} ms can suspend its vote. While a node is absent, that costs the quorum. The vote is also missing for a few seconds while pcs restarts corosync-qdevice.`,
+    other_resources:
+      'They recover sooner after a node failure. Without quorum they keep running, but Pacemaker starts and recovers none.',
     commands: [update(`${device_ms}`)],
     undo: [update(cmap.get('quorum.device.timeout') ?? '')],
     without_pcsd: `in the device section of /etc/corosync/corosync.conf on every node, set timeout: ${device_ms}; run corosync-cfgtool -R on one node; then run this on every node: systemctl restart corosync-qdevice`,
@@ -197,7 +202,9 @@ function deviceObstacle({ cmap, votes }: TuneEvidence, device_ms: number): Advic
         'start corosync-qnetd on its host and corosync-qdevice on each node, then run kemari tune again',
     };
   const heuristics = (name: string) => cmap.get(`quorum.device.heuristics.${name}`);
-  if ((heuristics('mode') ?? 'off') !== 'off' && heuristics('timeout') === undefined)
+  // Kemari's own heuristic returns at once.
+  const isOn = (heuristics('mode') ?? 'off') !== 'off' && !cmap.has(PREFERENCE_KEY);
+  if (isOn && heuristics('timeout') === undefined)
     return {
       reason: `the heuristics of the quorum device would time out after ${device_ms / 2} ms`,
       next_step:

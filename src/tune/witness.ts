@@ -1,5 +1,5 @@
 // Chooses the value of the parameter `witness` from the hosts that answered. Pure.
-import { SITE_HEURISTICS, tieBreakOf } from '../witness/ties.js';
+import { topologyObstacle } from '../witness/topology.js';
 import type { Advice } from './change.js';
 import type { TuneEvidence, WitnessSearch } from './evidence.js';
 
@@ -13,14 +13,9 @@ export function chooseWitness(
   const device = cmap.get('quorum.device.net.host');
   // Any two nodes of a larger cluster may come to hold the copies, so each node must run a witness.
   // The device of such a cluster has votes too, and the primary must reach most of all votes.
-  const needed = [...(nodes.length > 2 ? nodes : []), ...[device ?? []].flat()];
-  if (needed.length === 0)
-    return {
-      reason: 'the cluster has no third machine for a witness',
-      next_step:
-        'add a quorum device, and run a witness on its host: pcs quorum device add model net host=THIRD-HOST algorithm=ffsplit',
-    };
-  if (tieBreakOf(cmap, nodes.length) === 'impossible') return { refused: 'witness', ...SITE_HEURISTICS };
+  const needed = [...[device ?? []].flat(), ...(nodes.length > 2 ? nodes : [])];
+  const obstacle = topologyObstacle(cmap, nodes.length);
+  if (obstacle) return { refused: 'witness', ...obstacle };
   const start = (hosts: readonly string[]) =>
     `on ${hosts.join(' and ')}, run: systemctl enable kemari-witness && systemctl restart kemari-witness; ${AGAIN}`;
   if (key_error !== undefined)
@@ -29,7 +24,7 @@ export function chooseWitness(
       next_step: `copy one witness key to all nodes${device === undefined ? '' : `, and to ${device} as /etc/kemari/witness.d/CLUSTER.key`}; ${start(needed)}`,
     };
   const silent = needed.filter((host) => !answering.includes(host));
-  if (silent.length === 0) return { hosts: answering.filter((host) => nodes.length > 2 || host === device) };
+  if (silent.length === 0) return { hosts: needed };
   return {
     reason: `no witness answers on ${silent.join(' and ')}`,
     next_step: `check the witness key there and UDP port 7899 in the firewall; ${start(silent)}`,

@@ -13,6 +13,8 @@ export interface Voter {
   /** The node name, or the quorum device's host as corosync.conf gives it. */
   readonly name: string;
   readonly is_node: boolean;
+  /** Corosync's node id. The quorum device has 0. */
+  readonly id: number;
   /** Its host names or addresses in corosync.conf. The link in use comes first. */
   readonly hosts: readonly string[];
   readonly votes: number;
@@ -27,13 +29,14 @@ export function votersOf(cmap: ReadonlyMap<string, string>, namesById: ReadonlyM
   const keys = [...new Set([...cmap.keys()].flatMap((key) => /^nodelist\.node\.\d+/.exec(key)?.[0] ?? []))];
   const nodes = [...(links[0]?.hosts.keys() ?? [])].map((name, index) => ({
     ...{ name, is_node: true, hosts: links.flatMap(({ hosts }) => hosts.get(name) ?? []) },
+    id: Number(cmap.get(`${keys[index] ?? ''}.nodeid`)),
     votes: Number(cmap.get(`${keys[index] ?? ''}.quorum_votes`) ?? 1),
   }));
   const host = cmap.get('quorum.device.net.host');
   if (host === undefined) return nodes;
   const fallback = cmap.get('quorum.device.net.algorithm') === 'lms' ? nodes.length - 1 : 1;
   const votes = Number(cmap.get('quorum.device.votes') ?? fallback);
-  return [...nodes, { name: host, is_node: false, hosts: [host], votes }];
+  return [...nodes, { name: host, is_node: false, id: 0, hosts: [host], votes }];
 }
 
 /** Empty if the name cannot be resolved in time. */

@@ -1,6 +1,7 @@
 // The command line: npm run chaos -- --seed S --minutes M
 import yargs from 'yargs';
 import { adminStepOf } from './admin/plan.js';
+import { hasScenario } from './differential/scenario.js';
 import type { GuestKind } from './guest.js';
 import { faultsNamed } from './plan.js';
 import { witnessFaultsNamed } from './witness/plan.js';
@@ -18,6 +19,8 @@ export interface Arguments extends GuestKind {
   readonly admin: boolean;
   /** Runs the faults of a cluster with a witness. */
   readonly witness: boolean;
+  /** Compares a tuned cluster with an untuned one. */
+  readonly differential: boolean;
   /** Cuts the primary's power each time that `kemari status --check` passes. */
   readonly power_cuts: boolean;
   readonly pacemaker: '2.1' | '3.0';
@@ -77,6 +80,11 @@ export async function parseArguments(words: readonly string[]): Promise<Argument
         describe: 'add a witness and its faults; --disk then defaults to replicated',
         default: false,
       },
+      differential: {
+        type: 'boolean',
+        describe: 'fail if a tuned cluster loses a guest or a connection that an untuned one keeps',
+        default: false,
+      },
       pacemaker: {
         type: 'string',
         choices: ['2.1', '3.0'] as const,
@@ -85,23 +93,43 @@ export async function parseArguments(words: readonly string[]): Promise<Argument
       },
       json: { type: 'boolean', describe: 'print the result as JSON on the last line', default: false },
     })
-    .check(({ seed, minutes, steps, from, fault, admin, compare, witness, disk, format }) => {
-      if (witness && (admin || compare))
-        throw new Error('--witness cannot be combined with --admin or --compare');
-      if (compare && (admin || disk === 'shared'))
-        throw new Error('--compare cannot be combined with --admin or --disk shared');
-      if (!Number.isSafeInteger(seed) || seed < 0 || seed > 100_000)
-        throw new Error('--seed must be an integer from 0 to 100000');
-      if (minutes !== undefined && !(minutes > 0)) throw new Error('--minutes must be greater than 0');
-      if (steps !== undefined && (!Number.isSafeInteger(steps) || steps < 1))
-        throw new Error('--steps must be a positive integer');
-      if (!Number.isSafeInteger(from) || from < 1) throw new Error('--from must be a positive integer');
-      const kind = { disk, format: format ?? defaultFormat(compare), compare };
-      const faults = (witness ? witnessFaultsNamed : faultsNamed)(fault, kind);
-      if (admin ? !adminStepOf(seed, 1, fault, kind) : faults.length === 0)
-        throw new Error(`--fault: no step name contains "${fault}"`);
-      return true;
-    })
+    .check(
+      ({
+        seed,
+        minutes,
+        steps,
+        from,
+        fault,
+        admin,
+        compare,
+        witness,
+        disk,
+        format,
+        differential,
+        pacemaker,
+      }) => {
+        if (differential && (admin || compare || witness || disk || format || pacemaker !== '2.1'))
+          throw new Error(
+            '--differential sets up its own clusters: combine it only with --seed, --minutes, --steps, --from, --fault and --json',
+          );
+        if (witness && (admin || compare))
+          throw new Error('--witness cannot be combined with --admin or --compare');
+        if (compare && (admin || disk === 'shared'))
+          throw new Error('--compare cannot be combined with --admin or --disk shared');
+        if (!Number.isSafeInteger(seed) || seed < 0 || seed > 100_000)
+          throw new Error('--seed must be an integer from 0 to 100000');
+        if (minutes !== undefined && !(minutes > 0)) throw new Error('--minutes must be greater than 0');
+        if (steps !== undefined && (!Number.isSafeInteger(steps) || steps < 1))
+          throw new Error('--steps must be a positive integer');
+        if (!Number.isSafeInteger(from) || from < 1) throw new Error('--from must be a positive integer');
+        const kind = { disk, format: format ?? defaultFormat(compare), compare };
+        const faults = (witness ? witnessFaultsNamed : faultsNamed)(fault, kind);
+        const isKnown = admin ? adminStepOf(seed, 1, fault, kind) : faults.length > 0;
+        if (differential ? !hasScenario(seed, from, fault) : !isKnown)
+          throw new Error(`--fault: no step name contains "${fault}"`);
+        return true;
+      },
+    )
     .example('$0 --seed 17 --minutes 30', 'run seed 17 for 30 minutes')
     .example('$0 --seed 17 --from 12 --minutes 1', 'repeat seed 17 from step 12')
     .example(
@@ -110,6 +138,7 @@ export async function parseArguments(words: readonly string[]): Promise<Argument
     )
     .example('$0 --admin --pacemaker 3.0 --steps 50', 'run 50 faults and pcs commands on Pacemaker 3.0')
     .example('$0 --witness --steps 115', 'run every fault of a cluster with a witness at least once')
+    .example('$0 --differential --steps 60', 'run 20 scenarios on each of three topologies')
     .example('$0 --fault lasting --steps 14', 'run each fault of an uplink, a bridge or a helper process')
     .strict()
     .version(false)

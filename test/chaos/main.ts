@@ -6,6 +6,7 @@ import { ProtectedGuest } from '../scenarios/protected-guest.js';
 import { ADMIN_CLUSTER } from './admin/cluster.js';
 import { defaultFormat, parseArguments } from './arguments.js';
 import { adminCampaign, faultCampaign, witnessCampaign } from './campaigns.js';
+import { runDifferential } from './differential/run.js';
 import { countChecks, describeCheck, type CheckedOutcome } from './status-check.js';
 import { writeStory } from './timeline.js';
 import { WITNESS_CLUSTER } from './witness/cluster.js';
@@ -14,6 +15,7 @@ import { WITNESS_CLUSTER } from './witness/cluster.js';
 const STEPS_MAX = 9999;
 
 const wanted = await parseArguments(process.argv.slice(2));
+if (wanted.differential) process.exit(await runDifferential(wanted));
 const {
   seed,
   minutes = Infinity,

@@ -31,7 +31,7 @@ export function faultsNamed(text: string, kind = DEFAULT_GUEST): readonly Fault[
 }
 
 /** fast-check favours small numbers unless `unbiased` is set. */
-function sample<T>(arbitrary: fc.Arbitrary<T>, seed: number, number: number): T {
+export function sample<T>(arbitrary: fc.Arbitrary<T>, seed: number, number: number): T {
   const [only] = fc.sample(arbitrary, { seed: seed * 10_000 + number, numRuns: 1, unbiased: true });
   if (only === undefined) throw new Error('fast-check returned no sample');
   return only;

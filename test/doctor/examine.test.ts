@@ -423,3 +423,20 @@ test.each([
     { about: 'load throttle', says: expect.any(String) as string, ...expected },
   ]);
 });
+
+test.each([
+  ['two votes', '', [TWO_NODE], undefined],
+  ['default timers', '', [DEVICE], { verdict: 'good', note: true }],
+  ['a short token', '', [DEVICE, 'totem.token (u32) = 1000'], { verdict: 'bad' }],
+  ['a short timeout of the device', '', [DEVICE, 'quorum.device.timeout (str) = 1750'], { verdict: 'bad' }],
+  [
+    'the policy freeze',
+    property('no-quorum-policy', 'freeze'),
+    [DEVICE, 'totem.token (u32) = 1000'],
+    { verdict: 'good' },
+  ],
+])('the finding about a loss of quorum with %s', (_, properties, lines, expected) => {
+  const evidence = { ...good, settings: cib(properties, ...ADVISED), corosync: corosync(LINKS, ...lines) };
+  const found = examine(evidence).find(({ about }) => about === 'quorum loss');
+  expect(found && { verdict: found.verdict, note: found.note }).toEqual(expected);
+});

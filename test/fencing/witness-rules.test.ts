@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { decide } from '../../src/fencing/decide.js';
 import type { Evidence, WitnessEvidence } from '../../src/fencing/evidence.js';
-import { clearColdStart, clearHotPromotion } from '../../src/fencing/promotion/clearance.js';
+import { clearColdStart, clearHotPromotion, isStillBlocked } from '../../src/fencing/promotion/clearance.js';
 import { mayContinueEarly } from '../../src/fencing/witness-rules.js';
 import type { NodeView } from '../../src/pacemaker/cluster-view.js';
 import {
@@ -102,4 +102,16 @@ test.each<[string, Partial<Evidence>]>([
   ['the peer has only prepared that generation', later('n1', { has_copy: true })],
 ])('a secondary keeps its replica if %s', (_, change) => {
   expect(decide(replica({ ...armed('n1'), ...later('n1'), ...change })).kind).toBe('nothing');
+});
+
+test.each<[string, Partial<Evidence>, boolean]>([
+  ['the primary is not fenced', { witness: undefined }, true],
+  ['the witness still hears the primary', armed('n1', { hears_peer: true }), true],
+  ['the grant is refused', { ...armed('n1', { refusal: 'no' }), ...primaryIs(fenced) }, true],
+  ['the cluster does not answer', { cluster: undefined }, true],
+  ['the grant is possible', {}, false],
+  ['the primary is fenced', { witness: undefined, ...primaryIs(fenced) }, false],
+  ['the primary has rejoined', primaryIs({ ...unclear, membership: 'online', role: 'promoted' }), false],
+])('whether a postponed promotion stays blocked if %s', (_, change, expected) => {
+  expect(isStillBlocked(replica({ ...armed('n1'), ...primaryIs(lost), ...change }), 'vm1')).toBe(expected);
 });

@@ -69,7 +69,7 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
         ...(/ --(disk|witness)/.test(line) ? ['guest-disk'] : []),
         ...(/ --pacemaker[ =]3/.test(line) ? ['debian-13'] : []),
       ];
-      const quorum = / --(admin|witness)/.test(line) ? QUORUM_DEVICE : [];
+      const quorum = / --(admin|witness|differential)/.test(line) ? QUORUM_DEVICE : [];
       const packages = [...(images.length > 0 ? bootstrap : CLUSTER), ...quorum, 'swtpm', 'nftables'];
       return withGuests(packages, ['build', ...images]);
     }

@@ -51,7 +51,12 @@ export function evidenceOf(cluster: Cluster = {}): TuneEvidence {
     ...cluster.cmap,
   };
   const total = nodes + Number(qdevice);
-  const members = names.map((name) => ({ name, votes: 1, has_device_vote: qdevice || undefined }));
+  const members = names.map((name, at) => ({
+    id: at + 1,
+    name,
+    votes: 1,
+    has_device_vote: qdevice || undefined,
+  }));
   const search =
     key_error === undefined
       ? { answering: cluster.answering ?? [...names, ...(qdevice ? ['third'] : [])] }

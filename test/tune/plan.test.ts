@@ -3,7 +3,7 @@ import { commandText, describePlan, examineGap } from '../../src/tune/describe.j
 import { planTuning } from '../../src/tune/plan.js';
 import { evidenceOf, type Cluster } from './cluster.js';
 
-const PROPERTIES = { 'transition-delay': '300ms', 'load-threshold': '0%' };
+const PROPERTIES = { 'no-quorum-policy': 'freeze', 'transition-delay': '300ms', 'load-threshold': '0%' };
 const EARLY = ['transition-delay=300ms', 'load-threshold=0%'];
 const TUNED: Cluster = {
   ...{ properties: PROPERTIES, meta: { requires: 'quorum' }, vm: { has_witness: true } },
@@ -43,12 +43,26 @@ test.for<[string, Cluster, string[], string[]]>([
   ['a node without a witness', { nodes: 3, answering: ['n1', 'n3'] }, [], ['no witness answers on n2']],
   ['a shared disk', SHARED_DISK, ['witness="third"'], ['a shared disk']],
   ['notifications', { clone: { notify: 'true' } }, ['witness="third"'], ['notify=true']],
+  ['a promotion that must not fail', { promote_on_fail: 'restart' }, [], ['lacks on-fail=demote']],
   [
-    'a promotion that must not fail',
-    { promote_on_fail: 'restart' },
-    ['witness="third"'],
+    'the same with a witness',
+    { promote_on_fail: 'restart', vm: { has_witness: true } },
+    [],
     ['lacks on-fail=demote'],
   ],
+  [
+    'a failure limit',
+    { ...TUNED, clone: { 'migration-threshold': '3' } },
+    ['migration-threshold=INFINITY'],
+    [],
+  ],
+  [
+    'four nodes with a device',
+    { nodes: 4, qdevice: true },
+    ['witness="third n1 n2 n3 n4"', ...EARLY, 'requires=quorum'],
+    [],
+  ],
+  ['six nodes', { nodes: 6 }, [], ['at most 5']],
   ['unfencing', { meta: { requires: 'unfencing' } }, ['witness="third"'], ['unfencing']],
   ['an operation that prevents a reload', { operations: OPERATION }, [], ['restarts the primary']],
   [
@@ -58,7 +72,8 @@ test.for<[string, Cluster, string[], string[]]>([
     ['not armed: no reply'],
   ],
 ])('the changes in the CIB and the advice for %s', ([, cluster, settings, reasons]) => {
-  const { changes, advice } = planTuning(evidenceOf(cluster));
+  const properties = { 'no-quorum-policy': 'freeze', ...cluster.properties };
+  const { changes, advice } = planTuning(evidenceOf({ ...cluster, properties }));
   expect(changes.flatMap(({ summary }) => /[\w-]+=(?:"[^"]*"|\S+)/.exec(summary) ?? [])).toEqual(settings);
   expect(advice.map(({ reason }) => reason)).toEqual(
     reasons.map((text) => expect.stringContaining(text) as string),
@@ -88,11 +103,37 @@ test('the undo commands restore earlier values and delete new ones', () => {
     vm: {},
   };
   expect(planTuning(evidenceOf(cluster)).changes.flatMap(({ undo }) => undo.map(commandText))).toEqual([
+    'crm_attribute --type crm_config --name no-quorum-policy --delete',
     'crm_resource --resource vm1 --force --delete-parameter witness',
     'crm_attribute --type crm_config --name transition-delay --delete',
     'crm_attribute --type crm_config --name load-threshold --update 70%',
     'crm_resource --resource vm1 --meta --force --set-parameter requires --parameter-value fencing',
   ]);
+});
+
+test.for<[string, Cluster, boolean]>([
+  ['a quorum device', {}, true],
+  ['three nodes without a witness', { nodes: 3, answering: [] }, true],
+  ['the policy demote', { properties: { 'no-quorum-policy': 'demote' } }, true],
+  ['two votes, which never lose quorum', { qdevice: false }, false],
+])('whether no-quorum-policy=freeze precedes all other changes with %s', ([, cluster, isFirst]) => {
+  const [first] = planTuning(evidenceOf(cluster)).changes;
+  expect(first?.summary.endsWith('no-quorum-policy=freeze')).toBe(isFirst);
+});
+
+test('tune removes the witness from a cluster that does not support one', () => {
+  const cmap = { ...TUNED.cmap, 'quorum.device.net.algorithm': 'lms' };
+  const { changes, advice, vms } = planTuning(evidenceOf({ ...TUNED, cmap }));
+  expect(changes.flatMap(({ commands }) => commands.map(commandText))).toEqual([
+    'crm_resource --resource vm1 --force --delete-parameter witness',
+  ]);
+  expect(advice).toMatchObject([{ refused: 'witness', reason: expect.stringContaining('lms') as string }]);
+  expect(vms[0]?.tuned.primary.total_ms).toBe(13_100);
+});
+
+test('the price of a shorter token names the unprotected guest', () => {
+  const token = planTuning(evidenceOf()).changes.find(({ id }) => id === 'token');
+  expect(token?.risk).toContain('can cost an unprotected guest');
 });
 
 test('without a third machine, the text shows what a witness would gain', () => {

@@ -59,7 +59,12 @@ test.for<[string, Cluster, number | undefined, string, string]>([
 
 const votes = (needed: number, ...has_vote: boolean[]) => ({
   ...{ total: 3, needed, has_tie_breaker: false },
-  members: has_vote.map((has_device_vote, at) => ({ name: `n${at + 1}`, votes: 1, has_device_vote })),
+  members: has_vote.map((has_device_vote, at) => ({
+    id: at + 1,
+    name: `n${at + 1}`,
+    votes: 1,
+    has_device_vote,
+  })),
 });
 const SLOW_PING = {
   'totem.interface.0.knet_ping_interval': '500',

@@ -28,19 +28,30 @@ export const recoveryCommands: readonly Command[] = [
     name: 'disarm',
     summary: 'Let this node continue without the witness and the peer',
     description:
-      'Use this command if the witness and the other node of an armed pair have failed together, and neither will return. The guest then continues here once the other node is fenced. If that node had continued alone before it failed, everything that the guest did there is lost.',
+      'Use this command if the witness and the other node of an armed pair have failed together, and neither will return. The guest then continues here once the other node is fenced. If that node had continued alone before it failed, everything that the guest did there is lost. A replica with a writable shared disk never resumes this way, because that disk may be newer than the replica. Use --cold-boot for such a guest.',
     kind: 'operator',
     arguments: [{ name: 'resource', required: true, summary: 'Resource that waits on this node' }],
     switches: [
       { name: 'force', summary: 'Disarm even if the witness has granted the guest to the other node' },
+      { name: 'cold-boot', summary: "Discard the replica, and boot the guest from this node's disks" },
     ],
-    examples: [['kemari disarm vm1', 'Run on the surviving node']],
+    examples: [
+      ['kemari disarm vm1', 'Run on the surviving node'],
+      ['kemari disarm vm1 --cold-boot', 'The same for a guest with a shared disk'],
+    ],
     codes: [
       [0, 'This node does not need the witness.'],
       [1, 'The command was refused or failed.'],
     ],
     run: async (env, given) =>
-      (await import('../disarm.js')).disarm(given.arguments[0] ?? '', given.switches.has('force'), env),
+      (await import('../disarm.js')).disarm(
+        {
+          resource: given.arguments[0] ?? '',
+          force: given.switches.has('force'),
+          cold_boot: given.switches.has('cold-boot'),
+        },
+        env,
+      ),
   },
   {
     name: 'force-boot',

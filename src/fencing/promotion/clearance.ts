@@ -17,8 +17,14 @@ import {
 } from '../decide.js';
 import { mayRunOn } from '../peer-state.js';
 import type { Evidence } from '../evidence.js';
-import { manualConfirmation, whyFencingIsUnreliable } from '../proof.js';
+import { manualConfirmation, whyFencingIsUnreliable, whyNotPromoted } from '../proof.js';
 import { grantHolder, replaceableFencing } from '../witness-rules.js';
+
+/** What a promotion waits for: proof that `node` runs no guest, or the witness's grant in spite of `node`. */
+export interface Blocker {
+  readonly node: string;
+  readonly cause: 'fencing' | 'witness';
+}
 
 export type HotClearance =
   /** `unfenced`: the primary is not fenced yet. The promotion needs the witness's grant instead. */
@@ -26,7 +32,7 @@ export type HotClearance =
   /** A stale constraint would ban the promoted guest. The caller replaces it and decides again. */
   | ({ readonly kind: 'replace-constraint' } & Replacement)
   /** A temporary obstacle. A failed promote makes Pacemaker stop what may be the last live copy. */
-  | { readonly kind: 'retry'; readonly reason: string }
+  | { readonly kind: 'retry'; readonly reason: string; readonly blocker?: Blocker }
   | { readonly kind: 'refuse'; readonly reason: string };
 
 type Obstacle = Extract<HotClearance, { readonly reason: string }>;
@@ -61,6 +67,10 @@ function runningElsewhere(
   return {
     kind: 'retry',
     reason: `${running} is not fenced or demoted; ${manualConfirmation([running])}`,
+    // A demoted node confirms its role within moments.
+    ...(whyNotPromoted(cluster, running, evidence.allow_unfenced) === undefined && {
+      blocker: { node: running, cause: 'fencing' },
+    }),
   };
 }
 
@@ -113,9 +123,12 @@ export function clearHotPromotion(evidence: Evidence, resource: string): HotClea
   const unfenced = replaceableFencing(evidence, engine, cluster);
   const obstacle = runningElsewhere(owners, evidence, cluster, resource, unfenced);
   if (obstacle) return obstacle;
-  const refusal = engine.state === 'in-sync' ? evidence.witness?.refusal : undefined;
-  // The peer's probe publishes its consent, but Pacemaker runs that probe only after this promotion has ended.
-  if (refusal !== undefined) return evidence.witness?.has_rejoined ? refuse(refusal) : retry(refusal);
+  const { witness } = evidence;
+  if (engine.state === 'in-sync' && witness?.refusal !== undefined) {
+    // The peer's probe publishes its consent, but Pacemaker runs that probe only after this promotion has ended.
+    if (witness.has_rejoined) return refuse(witness.refusal);
+    return { kind: 'retry', reason: witness.refusal, blocker: { node: witness.peer, cause: 'witness' } };
+  }
   if (!constraint || isOwn(constraint, evidence, engine))
     return { kind: 'allow', generation, ...(unfenced !== undefined && { unfenced }) };
   return {
@@ -175,4 +188,18 @@ export function clearColdStart(evidence: Evidence, resource: string, generation:
   return constraint
     ? { kind: 'replace-constraint', stale: constraint, constraint: wanted, target }
     : { kind: 'place-constraint', constraint: wanted, target };
+}
+
+/** Whether a node whose promote has stopped waiting must still keep Pacemaker from repeating it. Pure. */
+export function isStillBlocked(evidence: Evidence, resource: string): boolean {
+  const { engine, cluster, durable, witness } = evidence;
+  if (!cluster || !evidence.quorate) return true;
+  if (engine?.state === 'in-sync' && witness?.refusal !== undefined) return true;
+  const clearance =
+    engine?.state === 'empty'
+      ? clearColdStart(evidence, resource, durable.generation + 1)
+      : clearHotPromotion(evidence, resource);
+  const blocker = clearance.kind === 'retry' ? clearance.blocker : undefined;
+  // Pacemaker knows the role of a node that has rejoined, and needs this node's score for the next failover.
+  return blocker !== undefined && cluster.nodes.get(blocker.node)?.membership !== 'online';
 }

@@ -21,6 +21,8 @@ export interface ScoreEvidence extends Omit<NodeEvidence, 'engine'> {
   /** This host may be about to fail. */
   readonly host_trouble?: boolean;
   readonly network?: NetworkStance;
+  /** A promote would only wait for another node. */
+  readonly is_blocked?: boolean;
 }
 
 /** null: this node must not be promoted. */
@@ -30,7 +32,7 @@ export type Score = 10000 | 2000 | 1000 | 910 | 900 | 500 | 100 | 10 | 5 | null;
 export function decideScore(evidence: ScoreEvidence): Score {
   const { engine, state_writable, host_trouble = false, network = 'none' } = evidence;
   // A running guest needs no state write, and Pacemaker would demote it without a score.
-  if (!engine || (engine.role !== 'primary' && !state_writable)) return null;
+  if (!engine || (engine.role !== 'primary' && (!state_writable || evidence.is_blocked))) return null;
   // The resource name appears only in the reason for a refusal.
   const eligibility = decideEligibility({ ...evidence, engine }, 'RESOURCE');
   switch (eligibility.kind) {

@@ -6,7 +6,10 @@ import type { ShutdownMode } from '../../engine/power-off.js';
 import { readAnswer, readStatus, type SupervisorStatus } from './read-status.js';
 
 type Command =
-  | { readonly command: 'ping' | 'apply-parameters' | 'force-boot' | 'fencing' | 'freeze' | 'thaw' }
+  | {
+      readonly command:
+        'ping' | 'apply-parameters' | 'force-boot' | 'discard-replica' | 'fencing' | 'freeze' | 'thaw';
+    }
   | { readonly command: 'status'; readonly probe?: boolean }
   | { readonly command: 'disarm'; readonly force: boolean }
   | { readonly command: 'stop'; readonly shutdown_ms: number; readonly shutdown_mode?: ShutdownMode }

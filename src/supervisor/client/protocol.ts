@@ -28,6 +28,8 @@ export const supervisorRequest = v.variant('command', [
   v.strictObject({ ...envelope, command: v.literal('force-boot') }),
   /** Gives up the witness's ticket without the peer's consent. Returns `was_bound`. */
   v.strictObject({ ...envelope, command: v.literal('disarm'), force: v.boolean() }),
+  /** Discards a replica that cannot get the witness's grant. */
+  v.strictObject({ ...envelope, command: v.literal('discard-replica') }),
   /** Returns the fencing evidence and the next step. */
   v.strictObject({ ...envelope, command: v.literal('fencing') }),
   /** Freezes the guest's file systems for a limited time and returns their `count`. */

@@ -16,6 +16,7 @@ import {
 import {
   clearColdStart,
   clearHotPromotion,
+  isStillBlocked,
   type ColdClearance,
   type HotClearance,
 } from '../../fencing/promotion/clearance.js';
@@ -139,7 +140,7 @@ export class FencingCoordinator {
     try {
       const status = await this.#state.engineStatus();
       const evidence = this.#evidence(status, NO_SNAPSHOT);
-      if (!status || !mayContinueEarly(evidence) || !(await this.#witness.armer.reachesMajority())) return;
+      if (!status || !mayContinueEarly(evidence) || !(await this.#witness.keepsQuorum())) return;
       const generation = Math.max(status.generation, evidence.durable.generation) + 1;
       await this.#enterSolo(generation, status.peer.connections, 'witness');
     } catch (error) {
@@ -199,6 +200,14 @@ export class FencingCoordinator {
   ): Promise<Clearance> {
     const evidence = this.#evidence(status, await snapshot);
     return await this.#ensureConstraint(clearColdStart(evidence, this.#launch.resource, generation));
+  }
+
+  /** Whether a promote would still have to wait for another node. Changes nothing. */
+  async isPromotionBlocked(): Promise<boolean> {
+    const status = await this.#state.engineStatus();
+    if (status?.role !== 'secondary') return false;
+    const evidence = this.#evidence(status, await queryCluster(this.#launch, 'others'));
+    return isStillBlocked(evidence, this.#launch.resource);
   }
 
   /** Creates the constraint if needed. The caller must then retry with new evidence. */
@@ -388,7 +397,7 @@ export class FencingCoordinator {
     await (solo.proof === 'farewell'
       ? run()
       : this.#witness.tickets.withGrant(isEarly ? 'early' : 'proven', run));
-    if (isEarly) this.#witness.afterEarlyGrant();
+    if (isEarly) this.#state.holdCibWrites(limits.cib_hold_detection_ms);
     if (!this.#state.isDemoting) await this.#state.refresh();
   }
 

@@ -50,6 +50,7 @@ export class Publisher {
   #peerStates: NodeStates;
   #hostWarning: string | null = null;
   #topScoreNeed: TopScoreNeed = 'none';
+  #isScoreWithheld = false;
 
   constructor(
     parts: PublisherParts,
@@ -90,6 +91,15 @@ export class Publisher {
   /** Records whether a constraint could outweigh the usual score of the guest's only copy. */
   noteConstraints(need: TopScoreNeed): void {
     this.#topScoreNeed = need;
+  }
+
+  get isScoreWithheld(): boolean {
+    return this.#isScoreWithheld;
+  }
+
+  /** Keeps Pacemaker from repeating a promote that would wait. */
+  withholdScore(isWithheld: boolean): void {
+    this.#isScoreWithheld = isWithheld;
   }
 
   noteHost(trouble: string | null): void {
@@ -138,9 +148,10 @@ export class Publisher {
       blank_disks,
       ...stores,
       boot: this.#bootWatch.evidence,
+      is_blocked: this.#isScoreWithheld,
     });
     const liftsBan = score.wanted === BANNED && (runsGuest(alive?.state) || alive?.state === 'in-sync');
-    if (!isCibHeld || this.#topScoreNeed === 'urgent' || liftsBan)
+    if (!isCibHeld || this.#topScoreNeed === 'urgent' || liftsBan || this.#isScoreWithheld)
       score.want(scoreAttributeValue(wanted, alive?.state, this.#topScoreNeed !== 'none'));
     const role = mayRun ? 'primary' : roleOf(alive);
     if (alive && launch.copies !== 'none') inconsistency.want(alive.half_copies ? 'true' : null);

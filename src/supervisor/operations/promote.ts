@@ -4,6 +4,9 @@ import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { forgetDegraded } from '../../pacemaker/degraded-monitors.js';
+import { lastFencings } from '../../pacemaker/fencing-history.js';
+import { readResourceSettings } from '../../pacemaker/resource-settings.js';
+import { cibConfiguration, fencingHistory } from '../../pacemaker/tools.js';
 import { currentStores } from '../../fencing/promotion/device-stores.js';
 import { offeredScore } from '../cluster/score-attribute.js';
 import {
@@ -12,6 +15,7 @@ import {
   type Promotion,
 } from '../../fencing/promotion/decide-promotion.js';
 import type { DurableState } from '../../state/durable-state.js';
+import { BlockedPromotion, PromotionWait } from './blocked-promotion.js';
 import { resumeGuest } from './resume-guest.js';
 import { CONSTRAINT_UNVERIFIED, type FencingCoordinator } from '../cluster/fencing-coordinator.js';
 import { queryCluster, type ClusterSnapshot } from '../cluster/snapshot.js';
@@ -62,7 +66,7 @@ export class Promoter {
         this.#state.local.notePromoted(true);
         forgetDegraded(this.#parts.paths.run_dir);
       } finally {
-        // Wait for the score only if a state write failure removed it. A normal failover must not be delayed.
+        // Wait for the score only if a blocked promotion or a state write failure removed it. A normal failover must not be delayed.
         if (offeredScore(score.wanted) === null || !stateStore.writable) await this.#state.publishScore();
       }
       // The guest runs and Pacemaker is waiting, so update the score and the record after replying.
@@ -109,6 +113,11 @@ export class Promoter {
   /** Retries transient errors, because a failed promote makes Pacemaker stop what may be the last live copy. */
   async #promote(deadline: number): Promise<Promoted> {
     this.#parts.log.info('promoting');
+    const wait = new PromotionWait({
+      lastFencing: async (node) => lastFencings(await fencingHistory()).get(node),
+      settings: async () => readResourceSettings(await cibConfiguration(), this.#parts.launch.resource),
+      now: monotonic,
+    });
     let obstacle: string | undefined;
     for (;;) {
       try {
@@ -122,10 +131,30 @@ export class Promoter {
           obstacle = messageOf(error);
           this.#parts.log.warn({ obstacle }, 'promotion is blocked; retrying');
         }
+        if (error instanceof BlockedPromotion && (await wait.isOver(error.blocker))) {
+          void this.#withholdScore();
+          throw error;
+        }
         await sleep(pause);
         if (!this.#state.isActive) throw error;
       }
     }
+  }
+
+  /** See `blocked-promotion.ts`. Never throws. */
+  async #withholdScore(): Promise<void> {
+    const [{ publisher }, { log }, began] = [this.#state, this.#parts, monotonic()];
+    if (publisher.isScoreWithheld) return;
+    log.warn('promotion postponed, so that Pacemaker can fence and recover other resources');
+    publisher.withholdScore(true);
+    this.#state.publish();
+    do
+      await sleep(
+        monotonic() - began < limits.fencing_fast_poll_for_ms ? limits.fencing_poll_ms : limits.tick_ms,
+      );
+    while (this.#state.isActive && (await this.#coordinator.isPromotionBlocked().catch(() => true)));
+    publisher.withholdScore(false);
+    this.#state.refreshSoon();
   }
 
   async #promoteOnce(deadline: number): Promise<Promoted> {
@@ -193,6 +222,8 @@ export class Promoter {
       ? this.#coordinator.checkColdStart(engine, generation, snapshot)
       : this.#coordinator.checkPromotion(engine, snapshot));
     if (promotion.kind === 'allow') return 'unfenced' in promotion ? promotion.unfenced : undefined;
+    if (promotion.kind === 'retry' && promotion.blocker)
+      throw new BlockedPromotion(promotion.reason, promotion.blocker);
     throw new AgentError(promotion.kind === 'retry' ? 'unavailable' : 'refused', promotion.reason);
   }
 }

@@ -1,5 +1,7 @@
 import { rm } from 'node:fs/promises';
+import { bounded } from '../../common/bounded.js';
 import { monotonic } from '../../common/clock.js';
+import { wantsPreference, withdrawPreference } from '../../pacemaker/device-preference.js';
 import { deleteAttribute } from '../../pacemaker/tools.js';
 import { limits } from '../../common/limits.js';
 import type { ResourcePaths } from '../../common/paths.js';
@@ -50,6 +52,10 @@ export async function killAll(
   const recordedNode = async () => (await readLaunch(paths.launch).catch(() => undefined))?.node;
   await destroyXenDomains(paths, async () => (await recordedNode()) ?? node);
   if (writes_late === true) throw lateWritesError(paths.resource);
+  if (wantsPreference(paths.run_dir))
+    await bounded('removing the heuristic', withdrawPreference(paths.run_dir), limits.cluster_tool_ms).catch(
+      () => undefined,
+    );
   await rm(paths.run_dir, { recursive: true, force: true });
   if (node !== undefined) {
     // An unreachable attrd must not fail the stop. The score disappears when the node leaves.

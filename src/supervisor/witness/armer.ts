@@ -27,7 +27,12 @@ import type { ResourceState, SupervisorParts } from '../resource-state.js';
 import { ticketTrouble } from './assess-ticket.js';
 import type { TicketKeeper } from './ticket-keeper.js';
 import { takeTicket, type NewTicketStep } from './take-ticket.js';
-import { reachesMajority, readWitnessSettings, type WitnessSettings } from './witness-settings.js';
+import {
+  reachesMajority,
+  readWitnessSettings,
+  type UsableSettings,
+  type WitnessSettings,
+} from './witness-settings.js';
 
 export interface ArmerParts extends SupervisorParts {
   /** See `state/witness-attribute.ts`. */
@@ -82,14 +87,15 @@ export class Armer {
     this.#lacksMajority = isArmedPrimary && !(await this.reachesMajority());
   }
 
-  get needsTieBreak(): boolean {
-    return !!this.#settings && 'needs_tie_break' in this.#settings && this.#settings.needs_tie_break;
+  /** Undefined while this node cannot use a witness. */
+  get settings(): UsableSettings | undefined {
+    return this.#settings && !('problem' in this.#settings) ? this.#settings : undefined;
   }
 
   /** Whether this node reaches most of the votes, so that the lost peer cannot have it fenced. */
   async reachesMajority(): Promise<boolean> {
-    const [{ own, client }, settings] = [this.#tickets, this.#settings];
-    if (!own || !settings || 'problem' in settings) return false;
+    const [{ own, client }, { settings }] = [this.#tickets, this];
+    if (!own || !settings) return false;
     return await reachesMajority(client, settings, this.#parts.launch.node, own);
   }
 
@@ -254,8 +260,8 @@ export class Armer {
 
   /** The next step notices if the engine has changed meanwhile. */
   async #take(step: NewTicketStep, engine: PairEngine): Promise<void> {
-    const settings = this.#settings;
-    if (!settings || 'problem' in settings) return;
+    const { settings } = this;
+    if (!settings) return;
     // The peer must not take an earlier value of the node state attribute for this node's consent.
     await this.#parts.disk.settle(limits.cluster_tool_ms);
     if (!this.#parts.disk.isSettled) return;

@@ -3,7 +3,7 @@ import { partnerOf, type PairEngine } from '../../fencing/arming.js';
 import type { Arming } from '../../state/arming-record.js';
 import { witnessLimits } from '../../witness/limits.js';
 import type { Heartbeat } from './heartbeat.js';
-import { silentWitness, type WitnessSettings } from './witness-settings.js';
+import { issuersOf, silentWitness, type WitnessSettings } from './witness-settings.js';
 
 export interface TicketEvidence {
   readonly own: Arming;
@@ -38,7 +38,7 @@ export function ticketTrouble({
 function isConfigured({ host, endpoint, secret }: Arming, settings: WitnessSettings | null): boolean {
   if (settings === null || 'problem' in settings || settings.key.secret.toString('hex') !== secret)
     return false;
-  return settings.hosts.some(
+  return issuersOf(settings).some(
     ({ name, address, port }) => name === host && address === endpoint.address && port === endpoint.port,
   );
 }

@@ -3,7 +3,7 @@ import type { ArmingStep, PairEngine } from '../../fencing/arming.js';
 import type { Arming } from '../../state/arming-record.js';
 import type { Launch } from '../../state/launch.js';
 import type { WitnessClient } from '../../witness/client.js';
-import { chooseWitness, silentWitness, type UsableSettings } from './witness-settings.js';
+import { chooseWitness, issuersOf, silentWitness, type UsableSettings } from './witness-settings.js';
 
 export type NewTicketStep = Extract<ArmingStep, { readonly kind: 'offer' | 'bind' }>;
 
@@ -20,8 +20,8 @@ export async function takeTicket(
 ): Promise<Arming | string> {
   const offer = step.kind === 'bind' ? step.offer : undefined;
   const host = offer
-    ? (settings.hosts.find(({ name }) => name === offer.host) ??
-      `${me} does not know the witness on ${offer.host}: check the parameter witness and /etc/hosts`)
+    ? (issuersOf(settings).find(({ name }) => name === offer.host) ??
+      `${me} cannot use the witness on ${offer.host}: check the parameter witness and /etc/hosts, and finish any upgrade`)
     : await chooseWitness(client, settings, [me, step.peer]);
   if (typeof host === 'string') return host;
   const reply = await client.ask(host, settings.key, offer ? { kind: 'ping' } : { kind: 'open', resource });

@@ -1,22 +1,60 @@
-// With two nodes, a secondary that was cut off may reach the quorum device again before it reaches the primary. The device
-// would then choose by node id, and Pacemaker could stop and fence the node that has the only copy of the guest.
-// The device prefers a node whose heuristics pass. corosync-qdevice reads them from the local node's runtime configuration.
-import { setTimeout as sleep } from 'node:timers/promises';
+// A quorum device chooses between two equal halves of the cluster by node id. Pacemaker could then fence the node that has
+// the only copy of the guest. That node therefore makes the device prefer it.
+import type { Logger } from 'pino';
 import { limits } from '../../common/limits.js';
-import { tool } from '../../pacemaker/tools.js';
-import { TIE_BREAK_KEY } from '../../witness/ties.js';
+import { parseCmap } from '../../pacemaker/corosync-links.js';
+import { hasPreference, preferNode, withdrawPreference } from '../../pacemaker/device-preference.js';
+import { quorumVotes } from '../../pacemaker/quorum-votes.js';
+import { corosyncMap } from '../../pacemaker/tools.js';
+import { AttributeReconciler } from '../cluster/attribute-reconciler.js';
 
-const MODE = 'quorum.device.heuristics.mode';
+const PREFERRED = 'preferred';
 
-/**
- * Makes the quorum device prefer this node until the membership has settled.
- * @throws AgentError if Corosync does not answer
- */
-export async function winTies(): Promise<void> {
-  const cmap = (...args: string[]) =>
-    tool('corosync-cmapctl', args, limits.record_bytes, limits.cluster_tool_max_ms);
-  await Promise.all([cmap('-s', TIE_BREAK_KEY, 'str', '/bin/true'), cmap('-s', MODE, 'str', 'sync')]);
-  await sleep(limits.tie_break_ms, undefined, { ref: false });
-  // The supervisor of another VM may have deleted the keys.
-  await cmap('-d', MODE, TIE_BREAK_KEY).catch(() => undefined);
+/** Runs no tool until the first `want`. */
+export class TieBreak {
+  readonly #preference: AttributeReconciler;
+  /** The peer was still a member of the cluster when the preference was in place. */
+  #isInTime = false;
+
+  constructor(run_dir: string, log: Logger) {
+    this.#preference = new AttributeReconciler(
+      {
+        read: async () => ((await hasPreference(run_dir)) ? PREFERRED : undefined),
+        set: () => preferNode(run_dir),
+        remove: () => withdrawPreference(run_dir),
+      },
+      (message) => {
+        log.warn(`failed to update the quorum device's preference for this node: ${message}`);
+      },
+    );
+  }
+
+  get isWanted(): boolean {
+    return this.#preference.wanted !== null;
+  }
+
+  /** The first call also removes a preference that an earlier supervisor has left. */
+  want(isWanted: boolean): void {
+    this.#isInTime &&= isWanted;
+    this.#preference.want(isWanted ? PREFERRED : null);
+  }
+
+  /** Restores a preference that a reload or a restart of Corosync has removed. Never throws. */
+  async verify(): Promise<void> {
+    if (this.isWanted) await this.#preference.verify().catch(() => undefined);
+  }
+
+  /**
+   * Whether this node wins a tie against the peer. A preference that follows the loss of the peer's membership comes too
+   * late for that vote. The node must then have the vote already, because the device keeps it with the active half.
+   * Never throws.
+   */
+  async winsAgainst(peer_id: number): Promise<boolean> {
+    await this.#preference.settle(limits.cluster_tool_ms);
+    if (!this.isWanted || !this.#preference.isSettled) return false;
+    if (this.#isInTime) return true;
+    const cmap = parseCmap(await corosyncMap().catch(() => ''));
+    if (cmap.get(`runtime.members.${peer_id}.status`) === 'joined') return (this.#isInTime = this.isWanted);
+    return (await quorumVotes())?.members.every(({ id }) => id !== peer_id) ?? false;
+  }
 }

@@ -7,11 +7,13 @@ import { isBound, partnerOf } from '../../fencing/arming.js';
 import type { Evidence } from '../../fencing/evidence.js';
 import type { ClusterView } from '../../pacemaker/cluster-view.js';
 import { clusterView } from '../../pacemaker/dc-query.js';
+import type { ParameterValues } from '../../pacemaker/parameters.js';
 import { witnessLimits } from '../../witness/limits.js';
 import type { ResourceState } from '../resource-state.js';
 import { Armer, type ArmerParts } from './armer.js';
+import { whyNotDisarm } from './decide-disarm.js';
 import { TicketKeeper } from './ticket-keeper.js';
-import { winTies } from './tie-break.js';
+import { TieBreak } from './tie-break.js';
 
 /** Everything that one instance does with a witness. Without the parameter, it opens no socket and runs no tool. */
 export class WitnessCoordinator {
@@ -19,6 +21,7 @@ export class WitnessCoordinator {
   readonly armer: Armer;
   readonly #parts: ArmerParts;
   readonly #state: ResourceState;
+  readonly #tieBreak: TieBreak;
   readonly #continueAlone: () => Promise<void>;
   #isContinuing = false;
   #silentSince: number | undefined;
@@ -32,10 +35,53 @@ export class WitnessCoordinator {
       this.#afterBeat();
     });
     this.armer = new Armer(parts, state, this.tickets);
+    this.#tieBreak = new TieBreak(parts.paths.run_dir, parts.log);
+  }
+
+  /** Applies the parameters. Never throws. */
+  async configure(values: ParameterValues): Promise<void> {
+    await this.armer.configure(values);
+    this.poke();
+    await this.#tieBreak.verify();
+  }
+
+  /** Call this on each tick and after each refresh. Never throws. */
+  poke(): void {
+    this.armer.poke();
+    const needsTieBreak = this.armer.settings?.needs_tie_break === true;
+    if (!needsTieBreak && !this.#tieBreak.isWanted) return;
+    const { phase, local } = this.#state;
+    const hasOnlyCopy =
+      phase === 'running' && ['solo', 'syncing', 'parked'].includes(local.seen?.state ?? '');
+    // The preference must precede the grant.
+    const mayClaim = this.#isContinuing || (this.tickets.own?.side === 'primary' && this.#isPeerSuspect);
+    this.#tieBreak.want(needsTieBreak && (hasOnlyCopy || mayClaim));
+  }
+
+  /** Whether the quorum will follow a grant to this primary, so that the lost peer cannot have it fenced. */
+  async keepsQuorum(): Promise<boolean> {
+    const results = await Promise.all([this.armer.reachesMajority(), this.#winsTie()]);
+    return !results.includes(false);
+  }
+
+  async #winsTie(): Promise<boolean> {
+    const { needs_tie_break, voters = [] } = this.armer.settings ?? {};
+    const peer = voters.find(({ name }) => name === this.tickets.own?.peer);
+    return !needs_tie_break || (peer !== undefined && (await this.#tieBreak.winsAgainst(peer.id)));
+  }
+
+  /** How long the witness has heard only this node of an armed pair. */
+  get #peer_silent_ms(): number {
+    const { own, heartbeat } = this.tickets;
+    return own?.stage === 'armed' ? (heartbeat?.view?.peer_silent_ms ?? 0) : 0;
+  }
+
+  get #isPeerSuspect(): boolean {
+    return this.#peer_silent_ms >= witnessLimits.silence_ms / 2;
   }
 
   evidence(engine: EngineStatus | undefined, cluster: ClusterView | undefined): Evidence['witness'] {
-    const { own, refusal } = this.tickets;
+    const { own, refusal, heartbeat } = this.tickets;
     if (!own || !isBound(own) || (engine && engine.generation !== own.generation)) return undefined;
     const is_armed = own.stage === 'armed' && engine?.peer.connections === own.connections;
     const view = cluster?.nodes.get(own.peer);
@@ -43,6 +89,7 @@ export class WitnessCoordinator {
       has_rejoined: view?.membership === 'online' && view.role === 'unknown',
       peer: own.peer,
       is_armed,
+      hears_peer: !this.#isPeerSuspect && heartbeat?.view?.granted !== own.side,
       refusal,
       has_shared_disks: this.#parts.launch.shared_disks.length > 0,
     };
@@ -54,41 +101,52 @@ export class WitnessCoordinator {
     return own?.stage === 'armed' && this.#state.isCibHeld && !heartbeat?.view?.granted;
   }
 
-  /** Gives the ticket up without the peer's consent. @returns whether it bound this node @throws AgentError refused */
+  /**
+   * Gives the ticket up without the peer's consent.
+   * @returns whether it bound this node
+   * @throws AgentError refused
+   */
   async disarm(force: boolean): Promise<boolean> {
     const wasBound = isBound(this.tickets.own);
     await this.tickets.update(async (own) => {
       if (!own || !isBound(own)) return own;
-      if (partnerOf(await this.#state.engineStatus()) !== undefined)
-        throw new AgentError(
-          'refused',
-          `${own.peer} is connected: to stop using the witness, remove the parameter witness`,
-        );
-      const granted = this.tickets.heartbeat?.view?.granted;
-      if (granted && granted !== own.side && !force)
-        throw new AgentError(
-          'refused',
-          `the witness has granted the guest to ${own.peer}: start that node, or use --force to lose what the guest did there`,
-        );
+      await this.#refuseIfConnected(own.peer);
+      const { resource, shared_disks } = this.#parts.launch;
+      const granted = this.tickets.heartbeat?.view?.granted ?? null;
+      const refusal = whyNotDisarm({ resource, own, granted, shared_disks, force });
+      if (refusal !== undefined) throw new AgentError('refused', refusal);
       this.#parts.log.warn(`the operator has disarmed this node without the consent of ${own.peer}`);
       return undefined;
     });
     return wasBound;
   }
 
-  /** Follows a grant with which the primary has continued before Corosync's vote. */
-  afterEarlyGrant(): void {
-    this.#state.holdCibWrites(limits.cib_hold_detection_ms);
-    if (!this.armer.needsTieBreak) return;
-    winTies().catch((error: unknown) => {
-      this.#parts.log.warn(`failed to make the quorum device prefer this node: ${messageOf(error)}`);
+  /** Discards a replica that cannot get the grant, so that the guest can boot here. @throws AgentError refused */
+  async discardReplica(): Promise<void> {
+    await this.tickets.update(async (own) => {
+      const { resource, node } = this.#parts.launch;
+      if (own) await this.#refuseIfConnected(own.peer);
+      if (own?.side !== 'secondary' || !isBound(own) || this.tickets.refusal === undefined)
+        throw new AgentError(
+          'refused',
+          `${node} has no replica that waits for the witness: see kemari fence-peer ${resource} --dry-run`,
+        );
+      await this.#state.requireSession().outdate(own.generation);
+      await this.#parts.stateStore.outdate(own.generation);
+      this.#parts.log.warn('the operator has discarded the replica for a cold boot');
+      return undefined;
     });
+  }
+
+  async #refuseIfConnected(peer: string): Promise<void> {
+    if (partnerOf(await this.#state.engineStatus()) === undefined) return;
+    const reason = `${peer} is connected: to stop using the witness, remove the parameter witness`;
+    throw new AgentError('refused', reason);
   }
 
   /** Warns if Pacemaker has kept an armed replica waiting until the primary was fenced. */
   reportLatePromotion(): void {
-    const { own, heartbeat } = this.tickets;
-    const waited_ms = own?.stage === 'armed' ? (heartbeat?.view?.peer_silent_ms ?? 0) : 0;
+    const waited_ms = this.#peer_silent_ms;
     if (waited_ms >= limits.late_promotion_ms && this.#parts.launch.shared_disks.length === 0)
       this.#parts.log.warn(
         { waited_ms },
@@ -114,17 +172,16 @@ export class WitnessCoordinator {
   }
 
   #afterBeat(): void {
-    this.armer.poke();
-    const { own, heartbeat } = this.tickets;
-    const silent_ms = own?.stage === 'armed' ? (heartbeat?.view?.peer_silent_ms ?? 0) : 0;
-    const isSuspect = silent_ms >= witnessLimits.silence_ms / 2;
-    this.#silentSince = isSuspect ? (this.#silentSince ?? monotonic()) : undefined;
+    this.poke();
+    this.#silentSince = this.#isPeerSuspect ? (this.#silentSince ?? monotonic()) : undefined;
     // The peer may have failed, and Pacemaker is about to promote its guests.
     if (monotonic() - (this.#silentSince ?? -Infinity) < limits.cib_hold_detection_ms)
       this.#state.holdCibWrites(witnessLimits.reply_ms);
-    if (own?.side !== 'primary' || silent_ms < witnessLimits.silence_ms || this.#isContinuing) return;
+    if (this.tickets.own?.side !== 'primary' || !this.#isPeerSuspect || this.#isContinuing) return;
     this.#isContinuing = true;
-    void this.#continueAlone().finally(() => {
+    // A short token can end the peer's membership before the grant is due, so the tie-break is checked first.
+    const isDue = this.#peer_silent_ms >= witnessLimits.silence_ms;
+    void (isDue ? this.#continueAlone() : this.#winsTie()).finally(() => {
       this.#isContinuing = false;
     });
   }

@@ -7,7 +7,7 @@ import { cibNodes, corosyncMap } from '../../pacemaker/tools.js';
 import type { WitnessClient } from '../../witness/client.js';
 import { findWitnessHosts, votersOf, type Voter, type WitnessHost } from '../../witness/hosts.js';
 import { readWitnessKey, witnessKeyPath, type WitnessKey } from '../../witness/key.js';
-import { SITE_HEURISTICS, tieBreakOf } from '../../witness/ties.js';
+import { canTie, topologyObstacle } from '../../witness/topology.js';
 
 export interface UsableSettings {
   readonly key: WitnessKey;
@@ -30,10 +30,10 @@ export async function readWitnessSettings(
   if (typeof key === 'string') return { problem: key };
   const [cmap, nodes] = await Promise.all([corosyncMap().then(parseCmap), cibNodes()]);
   const voters = votersOf(cmap, nodeNamesById(nodes));
-  const tie_break = tieBreakOf(cmap, voters.filter(({ is_node }) => is_node).length);
-  if (tie_break === 'impossible')
-    return { problem: `${SITE_HEURISTICS.reason}: ${SITE_HEURISTICS.next_step}` };
-  const needs_tie_break = tie_break === 'needed';
+  const count = voters.filter(({ is_node }) => is_node).length;
+  const obstacle = topologyObstacle(cmap, count);
+  if (obstacle) return { problem: `${obstacle.reason}: ${obstacle.next_step}` };
+  const needs_tie_break = canTie(cmap, count);
   return { key, voters, needs_tie_break, ...(await findWitnessHosts(values.witness, voters)) };
 }
 
@@ -48,32 +48,44 @@ export function isMajority(
   return 2 * sum(reached) > sum(voters);
 }
 
+/**
+ * The hosts that may issue a ticket. With a quorum device, that is only its host. A node's witness could grant the guest
+ * to one site while the device votes for the other. Pure.
+ */
+export function issuersOf({
+  hosts,
+  voters,
+}: Pick<UsableSettings, 'hosts' | 'voters'>): readonly WitnessHost[] {
+  const device = voters.find(({ is_node }) => !is_node);
+  return hosts.filter(({ name }) => name === (device?.name ?? name));
+}
+
 export function silentWitness({ name, port }: Pick<WitnessHost, 'name' | 'port'>): string {
   return `the witness on ${name} does not answer: give it this cluster's witness.key, open UDP port ${port}, and restart kemari-witness there`;
 }
 
-/** @returns the first witness outside the pair that answers, or why the pair cannot use one */
+/** @returns the first issuer outside the pair that answers, or why the pair cannot use one */
 export async function chooseWitness(
   client: WitnessClient,
   { key, hosts, unusable, voters }: UsableSettings,
   [me, peer]: readonly [string, string],
 ): Promise<WitnessHost | string> {
   const third = hosts.filter(({ name }) => name !== me && name !== peer);
-  if (!isMajority(voters, me, third)) {
+  const issuers = issuersOf({ hosts: third, voters });
+  if (issuers.length === 0 || !isMajority(voters, me, third)) {
     const others = voters.filter(({ name }) => name !== me && name !== peer);
-    if (others.length === 0)
-      return 'a witness needs a third vote: add a quorum device, and run the witness on its host';
     const what =
       unusable.length > 0
         ? `${unusable.join(' and ')} is not a known host with a vote`
-        : 'too few hosts with a vote run a witness';
+        : 'the parameter witness lacks hosts that have a vote';
     const names = (others.some(({ is_node }) => is_node) ? voters : others).map(({ name }) => name);
     return `${what}: set witness="${names.join(' ')}"`;
   }
   const answers = await Promise.all(third.map((host) => client.ping(host, key)));
   const answering = third.filter((_, index) => answers[index]);
-  const silent = third.find((host) => !answering.includes(host));
-  if (answering[0] && isMajority(voters, me, answering)) return answering[0];
+  const issuer = issuers.find((host) => answering.includes(host));
+  if (issuer && isMajority(voters, me, answering)) return issuer;
+  const silent = [...issuers, ...third].find((host) => !answering.includes(host));
   return silent
     ? silentWitness(silent)
     : 'no host outside the pair runs a witness: add one to the parameter witness';

@@ -105,8 +105,8 @@ export class Witness {
 const quorumRoot = (lab: Lab) => join(lab.run, 'disks', 'quorum-host');
 
 /**
- * Creates the key and starts the witnesses: one on the quorum device's host if the cluster has that device, else one
- * on every node. Requires `installKemari`.
+ * Creates the key and starts the witnesses: one on the host of a quorum device, and one on every node unless two nodes
+ * have that device. Requires `installKemari`.
  */
 export async function setUpWitnesses(lab: Lab): Promise<Witness[]> {
   const first = lab.node(lab.machines[0] ?? '');
@@ -117,9 +117,9 @@ export async function setUpWitnesses(lab: Lab): Promise<Witness[]> {
     await lab.hub.run(['bash', join(PROJECT, 'packaging/install.sh'), '--destdir', root]);
     await lab.hub.run(['install', '-D', '-m', '600', '/dev/null', join(root, WITNESS_KEY)]);
     await lab.hub.run(['tee', join(root, WITNESS_KEY)], { input });
-  } else {
-    await Promise.all(lab.machines.map((node) => lab.node(node).run(['touch', ENABLED])));
   }
+  const nodes = witnessHosts(lab).filter((host) => host !== QNETD_ADDRESS);
+  await Promise.all(nodes.map((node) => lab.node(node).run(['touch', ENABLED])));
   const witnesses = witnessHosts(lab).map((host) => new Witness(lab, host));
   await Promise.all(witnesses.map((witness) => witness.start()));
   return witnesses;
@@ -131,5 +131,6 @@ export function witnessParameter(lab: Lab): string {
 }
 
 function witnessHosts(lab: Lab): readonly string[] {
-  return lab.settings.qdevice ? [QNETD_ADDRESS] : lab.machines;
+  const { qdevice, nodes } = lab.settings;
+  return [...(qdevice ? [QNETD_ADDRESS] : []), ...(qdevice && nodes === 2 ? [] : lab.machines)];
 }

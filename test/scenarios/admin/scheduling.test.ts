@@ -14,6 +14,7 @@ let failed = false;
 beforeAll(async () => {
   const debian = process.env['KEMARI_TEST_DEBIAN'];
   guest = await ProtectedGuest.hosts({ links: 2, qdevice: true, sync_attributes: false, debian });
+  await guest.lab.node('n1').run(['pcs', 'property', 'set', 'no-quorum-policy=freeze']);
   await guest.create();
 });
 beforeEach(() => {

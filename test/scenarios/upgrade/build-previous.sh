@@ -35,3 +35,4 @@ build() (
 build 0.1.0 be195c3
 build 0.2.0 67ef428
 build 0.3.0 36a23c8
+build 0.4.0 b29e199c

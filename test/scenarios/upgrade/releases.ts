@@ -60,7 +60,7 @@ export async function downgrade({ lab }: ProtectedGuest, node: string, release: 
 /** Compares the executable of the node's engine with all builds. */
 export async function engineRelease({ lab }: ProtectedGuest, node: string): Promise<string> {
   const script = `engine=/proc/$(pidof kemari-engine)/exe
-    if cmp -s $engine /run/project/dist/kemari-engine; then echo current; fi
+    if cmp -s $engine /run/project/dist/kemari-engine; then echo current; exit; fi
     cd /run/project/${PREVIOUS}
     for release in *; do if cmp -s $engine $release/dist/kemari-engine; then echo $release; fi; done`;
   return (await lab.node(node).run(['bash', '-c', script])).trim();

@@ -18,6 +18,7 @@ const TUNED_TIMERS = { token: 1000, consensus: 1200, pings: [250, 500, 250, 500]
 const SHORT_TIMERS = { token: 300, consensus: 360, pings: [200, 380, 200, 380], device: 1250 };
 const TUNED_SETTINGS = [
   'load-threshold=0%',
+  'no-quorum-policy=freeze',
   'requires=quorum',
   'transition-delay=300ms',
   `witness=${QNETD_ADDRESS}`,
@@ -62,7 +63,9 @@ async function expectTimers(expected: typeof DEFAULT_TIMERS): Promise<void> {
 
 async function settings(): Promise<string[]> {
   const cib = await guest.lab.node('n1').run(['cibadmin', '--query', '--scope', 'configuration']);
-  const pairs = cib.matchAll(/name="(load-threshold|requires|transition-delay|witness)" value="([^"]*)"/g);
+  const pairs = cib.matchAll(
+    /name="(load-threshold|no-quorum-policy|requires|transition-delay|witness)" value="([^"]*)"/g,
+  );
   return [...pairs].map(([, name = '', value = '']) => `${name}=${value}`).sort();
 }
 

@@ -1,0 +1,82 @@
+// Runs one scenario on one cluster.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { resourceStatus } from '../../lab/kemari/status.js';
+import { assertConnectionIntact } from '../../lab/traffic/answers.js';
+import { Traffic } from '../../lab/traffic/traffic.js';
+import { SplitBrainDetector } from '../../scenarios/split-brain-detector.js';
+import { beginCondition } from './conditions.js';
+import { beginFault } from './faults.js';
+import type { Scenario } from './scenario.js';
+import type { Cast, Site } from './site.js';
+import type { Outcome } from './verdict.js';
+
+/** A short fault can show its effect after it has ended. The condition lasts for that time too. */
+const AFTERMATH_MS = 4000;
+const ANSWER_TIMEOUT_MS = 90_000;
+const INTERVAL_US = 20_000;
+
+/**
+ * The cluster must be ready.
+ * @param hold replaces the duration of the fault
+ * @throws if a reply was repeated or two copies of the guest released output
+ */
+export async function play(
+  site: Site,
+  scenario: Scenario,
+  hold: (cast: Cast, traffic: Traffic) => Promise<unknown> = () => sleep(scenario.fault.holds_ms),
+): Promise<Outcome> {
+  const { guest, lab } = site;
+  const cast = await site.cast(scenario);
+  const traffic = await Traffic.start(lab, { interval_us: INTERVAL_US });
+  const detector = await SplitBrainDetector.since(guest);
+  const endings = [];
+  for (const condition of scenario.conditions) endings.push(await beginCondition(site, cast, condition));
+  const waits = async () =>
+    (await guest.supervisorLogs()).split('may have continued without this node').length;
+  const [boots, waits_before, only_copy] = [
+    await guest.coldBoots(),
+    await waits(),
+    await nodeOfOnlyCopy(site),
+  ];
+
+  const began_ms = Date.now();
+  const endFault = await beginFault(site, cast, scenario.fault);
+  await hold(cast, traffic).finally(endFault);
+  await sleep(AFTERMATH_MS);
+  const failureOf = (work: Promise<unknown>) =>
+    work.then(
+      () => undefined,
+      (error: unknown) => (error instanceof Error ? error : new Error(String(error))),
+    );
+  // A guest may need the end of the condition, such as the vote of a stopped node, before it answers.
+  const recover = async (ends: readonly (() => Promise<unknown>)[]) => {
+    await site.awaitFencing();
+    for (const end of ends) await end();
+    await site.ready();
+  };
+  const unsettled = await failureOf(recover(endings));
+  const broken = await failureOf(traffic.answered(3, ANSWER_TIMEOUT_MS));
+  const verdict = await traffic.stop();
+  if (!broken) assertConnectionIntact(verdict);
+  if (!broken && !unsettled) await detector.check();
+
+  const isGuestLost = (await guest.coldBoots()) > boots || unsettled !== undefined;
+  const lost: Outcome['lost'] = broken
+    ? { what: isGuestLost ? 'guest' : 'connection', error: broken }
+    : unsettled && { what: 'cluster', error: unsettled };
+  const events = (await lab.events()).filter(({ time_ms }) => time_ms >= began_ms);
+  const fenced = events.filter(({ event }) => event === 'off').map(({ node }) => node);
+  return {
+    ...{ ...(lost && { lost }), fenced, is_ready: !unsettled },
+    gap_ms: Math.round(traffic.answers.longestGap_ms(began_ms, Date.now())),
+    was_only_copy_fenced: only_copy !== undefined && fenced.includes(only_copy),
+    waited_for_witness: (await waits()) > waits_before,
+  };
+}
+
+async function nodeOfOnlyCopy({ lab, guest }: Site): Promise<string | undefined> {
+  const states = await Promise.all(
+    lab.nodes.map((node) => resourceStatus(lab, node, guest.resource).catch(() => undefined)),
+  );
+  return lab.nodes[states.findIndex((status) => status?.engine?.state === 'solo')];
+}

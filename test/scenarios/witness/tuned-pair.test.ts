@@ -1,0 +1,56 @@
+// A tuned pair with a quorum device keeps the guest under an ordinary condition and one fault.
+import { beforeAll, expect, test } from 'vitest';
+import { nodeOfOthers } from '../../chaos/differential/conditions.js';
+import { play } from '../../chaos/differential/play.js';
+import type { Condition, Scenario } from '../../chaos/differential/scenario.js';
+import { Site } from '../../chaos/differential/site.js';
+import { waitFor } from '../../lab/wait-for.js';
+import { useProtectedGuest } from '../hooks.js';
+
+const PAIR = { topology: 'two nodes with a device', primary_id: 'higher' } as const;
+/** Half of the promote timeout. A promote that blocks the cluster does so until that timeout. */
+const WAIT = { timeout_ms: 60_000, interval_ms: 500 };
+
+let site: Site;
+beforeAll(async () => {
+  site = await Site.up(PAIR.topology, 'tuned');
+  await site.ready();
+});
+useProtectedGuest(() => site.guest);
+
+test('a stall of corosync-qnetd does not end the guest while the other node is stopped', async () => {
+  const outcome = await play(site, {
+    ...PAIR,
+    conditions: [{ kind: 'stopped', node: 'secondary' }],
+    fault: { kind: 'qnetd stall', holds_ms: 4000 },
+  });
+  expect(outcome.lost).toBeUndefined();
+  expect(await site.lab.node('n2').run(['cat', '/var/log/pacemaker/pacemaker.log'])).toContain('Quorum lost');
+});
+
+test('the quorum device prefers the node of an unprotected guest to a lower node id', async () => {
+  const outcome = await play(site, {
+    ...PAIR,
+    conditions: [{ kind: 'in standby', node: 'secondary' }],
+    fault: { kind: 'network stall', network: 'cluster', holds_ms: 5000 },
+  });
+  expect([outcome.lost, outcome.fenced]).toEqual([undefined, ['n1']]);
+  expect(await site.lab.node('n2').run(['corosync-cmapctl', 'quorum.device.'])).not.toContain('heuristics');
+});
+
+test.for<Condition>([{ kind: 'the fence device fails at first' }, { kind: 'the DC is busy' }])(
+  'a promotion without a grant lets Pacemaker fence and recover other resources if $kind',
+  async (condition) => {
+    const scenario: Scenario = {
+      ...PAIR,
+      conditions: [{ kind: 'other resources have constraints' }, { kind: 'the witness is down' }, condition],
+      fault: { kind: 'power', machine: 'primary', holds_ms: 0 },
+    };
+    const outcome = await play(site, scenario, async ({ secondary }, traffic) => {
+      const haveMoved = async () => (await nodeOfOthers(site, secondary)) === secondary;
+      await waitFor('the other resources to move', haveMoved, WAIT);
+      await traffic.answered(3);
+    });
+    expect([outcome.lost, outcome.fenced]).toEqual([undefined, ['n2']]);
+  },
+);
