@@ -1,6 +1,5 @@
 // The ordinary conditions under which a fault strikes.
 import { rm, writeFile } from 'node:fs/promises';
-import { resourceStatus } from '../../lab/kemari/status.js';
 import { startCluster, stopCluster } from '../../lab/node-changes.js';
 import { waitFor } from '../../lab/wait-for.js';
 import type { Condition } from './scenario.js';
@@ -33,7 +32,7 @@ export async function beginCondition(site: Site, cast: Cast, condition: Conditio
       return () => startCluster(lab, node);
     }
     case 'the witness is down':
-      return await stopWitnesses(site, cast);
+      return await stopWitnesses(site);
     case 'the fence device fails at first': {
       const path = lab.onDisk('n1', FENCE_FAILURE.path);
       await writeFile(path, FENCE_FAILURE.seconds);
@@ -46,29 +45,23 @@ export async function beginCondition(site: Site, cast: Cast, condition: Conditio
   }
 }
 
-/** Waits until the guest has left `absent`, and is protected and armed as far as the other nodes allow. */
-async function settleWithout({ lab, guest, witnesses }: Site, absent: string): Promise<void> {
-  const others = lab.nodes.filter((node) => node !== absent);
-  const wanted = others.length > 1 ? 'protected' : 'solo';
-  const isSettled = async (node: string) => {
-    const { engine, witness } = await resourceStatus(lab, node, guest.resource);
-    const isArmed = wanted === 'solo' || witnesses.length === 0 || witness?.armed === true;
-    return engine?.state === wanted && (wanted === 'solo' || engine.peer?.node !== absent) && isArmed;
-  };
-  await waitFor(
-    `the guest to be ${wanted}`,
-    async () => (await Promise.all(others.map(isSettled))).includes(true),
-    WAIT,
-  );
-  await lab.idle(others[0] ?? '');
+/** Waits until the guest has left `absent`, and is protected as far as the other nodes allow. */
+async function settleWithout(site: Site, absent: string): Promise<void> {
+  const { lab, guest } = site;
+  if (lab.nodes.length > 2) await site.ready(absent);
+  else {
+    const other = guest.other(absent);
+    await guest.promotedOn(other);
+    await guest.state(other, ['solo']);
+    await lab.idle(other);
+  }
 }
 
-async function stopWitnesses({ lab, guest, witnesses }: Site, { primary, secondary }: Cast): Promise<End> {
+async function stopWitnesses(site: Site): Promise<End> {
+  const { witnesses } = site;
   await Promise.all(witnesses.map((witness) => witness.stop()));
-  for (const node of [primary, secondary]) {
-    const isReleased = async () => !(await resourceStatus(lab, node, guest.resource)).witness?.host;
-    await waitFor(`${node} to release its ticket`, isReleased, WAIT);
-  }
+  const isDisarmed = async () => (await site.nodesAt('bound', 'armed', 'retired')).length === 0;
+  await waitFor('the pair to release its ticket', isDisarmed, WAIT);
   return () => Promise.all(witnesses.map((witness) => witness.start()));
 }
 
@@ -103,7 +96,8 @@ async function addOtherResources(site: Site, { primary }: Cast): Promise<End> {
   await waitFor('the other resources to start', () => nodeOfOthers(site, primary), WAIT);
   return async () => {
     await waitFor('the other resources to recover', () => nodeOfOthers(site, 'n1'), WAIT);
-    for (const id of OTHERS.toReversed()) await site.run('pcs', 'resource', 'delete', id, '--force');
+    const xpath = OTHERS.map((id) => `//*[@rsc='${id}' or @first='${id}'] | //primitive[@id='${id}']`);
+    await site.run('cibadmin', '--delete-all', '--force', '--xpath', xpath.join(' | '));
   };
 }
 

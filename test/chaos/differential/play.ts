@@ -1,13 +1,12 @@
 // Runs one scenario on one cluster.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { resourceStatus } from '../../lab/kemari/status.js';
 import { assertConnectionIntact } from '../../lab/traffic/answers.js';
 import { Traffic } from '../../lab/traffic/traffic.js';
 import { SplitBrainDetector } from '../../scenarios/split-brain-detector.js';
 import { beginCondition } from './conditions.js';
 import { beginFault } from './faults.js';
 import type { Scenario } from './scenario.js';
-import type { Cast, Site } from './site.js';
+import { nodeOf, type Cast, type Site } from './site.js';
 import type { Outcome } from './verdict.js';
 
 /** A short fault can show its effect after it has ended. The condition lasts for that time too. */
@@ -16,7 +15,6 @@ const ANSWER_TIMEOUT_MS = 90_000;
 const INTERVAL_US = 20_000;
 
 /**
- * The cluster must be ready.
  * @param hold replaces the duration of the fault
  * @throws if a reply was repeated or two copies of the guest released output
  */
@@ -36,7 +34,7 @@ export async function play(
   const [boots, waits_before, only_copy] = [
     await guest.coldBoots(),
     await waits(),
-    await nodeOfOnlyCopy(site),
+    nodeOfOnlyCopy(site, cast, scenario),
   ];
 
   const began_ms = Date.now();
@@ -74,9 +72,8 @@ export async function play(
   };
 }
 
-async function nodeOfOnlyCopy({ lab, guest }: Site): Promise<string | undefined> {
-  const states = await Promise.all(
-    lab.nodes.map((node) => resourceStatus(lab, node, guest.resource).catch(() => undefined)),
-  );
-  return lab.nodes[states.findIndex((status) => status?.engine?.state === 'solo')];
+/** The guest is unprotected if a condition has taken one of two nodes away. */
+function nodeOfOnlyCopy({ lab, guest }: Site, cast: Cast, { conditions }: Scenario): string | undefined {
+  const [absent] = conditions.flatMap((one) => ('node' in one ? nodeOf(cast, one.node) : []));
+  return absent !== undefined && lab.nodes.length === 2 ? guest.other(absent) : undefined;
 }

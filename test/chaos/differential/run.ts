@@ -22,7 +22,6 @@ function describeOutcome({ lost, gap_ms, fenced }: Outcome): string {
 async function playUntuned(scenario: Scenario): Promise<Outcome> {
   const site = await Site.up(scenario.topology, 'untuned');
   try {
-    await site.ready();
     return await play(site, scenario);
   } finally {
     await site.lab.down();
@@ -57,7 +56,6 @@ export async function runDifferential(wanted: Arguments): Promise<number> {
       await site?.lab.down();
       console.log(`starting and tuning ${scenario.topology}`);
       site = await Site.up(scenario.topology, 'tuned');
-      await site.ready();
     }
     const began_ms = Date.now();
     const tuned: Outcome | Error = await play(site, scenario).catch(

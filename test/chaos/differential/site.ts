@@ -1,7 +1,7 @@
 // A cluster as the tutorial sets it up, with a fence device that takes 10 s and one guest on a replicated disk.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { setUpWitnesses, type Witness } from '../../lab/kemari/witness.js';
-import { moveCommand } from '../../lab/kemari/resource.js';
+import { placementOf, type Placement } from '../../bench/density/fleet.js';
 import type { Lab } from '../../lab/lab.js';
 import { startPcsd } from '../../lab/pcsd.js';
 import { hasVote } from '../../lab/qnetd.js';
@@ -9,7 +9,7 @@ import { waitFor } from '../../lab/wait-for.js';
 import { DATABASES, ProtectedGuest, type DiskMode } from '../../scenarios/protected-guest.js';
 import { TOPOLOGIES, type NodeRole, type Scenario, type Topology } from './scenario.js';
 
-export const WAIT = { timeout_ms: 150_000, interval_ms: 500 };
+export const WAIT = { timeout_ms: 150_000, interval_ms: 1000 };
 const FENCE_DURATION_S = 10;
 const RETRY_PAUSE_MS = 1500;
 const MEMORY_MIB = 128;
@@ -76,27 +76,47 @@ export class Site {
     await waitFor('the fencing to finish', staysQuiet, WAIT);
   }
 
-  /** Waits until all nodes are online and idle, and the guest is protected and, on a tuned cluster, armed. */
-  async ready(): Promise<void> {
+  /** The nodes whose ticket has one of these stages. Polling `kemari status` would take a whole core. */
+  async nodesAt(...stages: string[]): Promise<string[]> {
     const { lab, guest } = this;
-    await this.awaitFencing();
-    const isOnline = async () =>
-      (await lab.status('n1')).nodes.every(({ online, pending }) => online && !pending);
-    await waitFor('all nodes to be online', isOnline, WAIT);
-    if (lab.settings.qdevice)
-      for (const node of lab.nodes)
-        await waitFor(`the vote for ${node}`, () => hasVote(lab.node(node)), WAIT);
-    await guest.protected();
-    await lab.idle('n1');
-    if (this.witnesses.length > 0) await guest.armed();
+    const read = ['cat', `/run/kemari/${guest.resource}/witness.json`];
+    const records = await Promise.all(lab.nodes.map((node) => lab.exec(node, read)));
+    return lab.nodes.filter((_, at) =>
+      stages.some((stage) => records[at]?.stdout.includes(`"stage":"${stage}"`)),
+    );
   }
 
-  /** Moves the guest if its primary has the wrong node id. */
+  /** Waits until the other nodes are online and idle, and the guest is protected there and, if tuned, armed. */
+  async ready(absent?: string): Promise<Placement> {
+    const { lab, guest } = this;
+    const nodes = lab.nodes.filter((node) => node !== absent);
+    const [observer = ''] = nodes;
+    const place = async () => {
+      const status = await lab.status(observer);
+      const away = status.nodes.find(({ name, online, pending }) => name !== absent && (!online || pending));
+      if (away) throw new Error(`${away.name} is not online`);
+      const placement = placementOf(status, guest);
+      const pair = [placement.primary, placement.secondary];
+      if (!pair.every((node) => nodes.includes(node))) throw new Error(`${absent ?? ''} still has a copy`);
+      const armed = this.witnesses.length > 0 ? await this.nodesAt('armed') : pair;
+      if (!pair.every((node) => armed.includes(node))) throw new Error('the pair is not armed');
+      return placement;
+    };
+    await waitFor('a protected guest', place, WAIT);
+    if (lab.settings.qdevice)
+      for (const node of nodes) await waitFor(`the vote for ${node}`, () => hasVote(lab.node(node)), WAIT);
+    await lab.idle(observer);
+    return await waitFor('a protected guest', place, WAIT);
+  }
+
+  /** Waits until the cluster is ready, and moves the guest if its primary has the wrong node id. */
   async cast({ primary_id }: Pick<Scenario, 'primary_id'>): Promise<Cast> {
-    const [primary, secondary] = [await this.guest.primary(), await this.guest.secondary()];
+    const { primary, secondary } = await this.ready();
     if (primary < secondary !== (primary_id === 'lower')) {
-      await this.run(...moveCommand(this.guest.resource, secondary));
-      await this.ready();
+      const clone = ['crm_resource', '--resource', `${this.guest.resource}-clone`];
+      await this.run(...clone, '--move', '--promoted', '--node', secondary);
+      await this.guest.promotedOn(secondary);
+      await this.run(...clone, '--clear');
       return await this.cast({ primary_id });
     }
     const [third, fourth] = this.lab.nodes.filter((node) => node !== primary && node !== secondary);
