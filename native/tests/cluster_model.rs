@@ -9,7 +9,8 @@
 //! count.
 //!
 //! `recovery.rs` adds the operator's choices between disks. `spare_nodes.rs` is a separate, coarse model of more than two
-//! nodes. `witness/` is a separate model of a pair with a witness. `orphan.rs` adds a Xen domain that outlives its engine.
+//! nodes. `witness/` is a separate model of a pair with a witness. `topology/` is a separate model of the grant and the
+//! quorum in clusters of two to five nodes. `orphan.rs` adds a Xen domain that outlives its engine.
 //!
 //! `service.rs` checks liveness and explains why it does not use stateright for that.
 //!
@@ -42,5 +43,7 @@ mod redundant_guards;
 mod replay;
 #[path = "cluster_model/tests/searches.rs"]
 mod searches;
+#[path = "cluster_model/tests/topology.rs"]
+mod topology;
 #[path = "cluster_model/tests/witness/mod.rs"]
 mod witness;

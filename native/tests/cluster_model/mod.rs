@@ -20,6 +20,7 @@ mod secondary;
 mod service;
 mod spare_nodes;
 mod state;
+pub mod topology;
 pub mod witness;
 
 use stateright::{Model, Property};

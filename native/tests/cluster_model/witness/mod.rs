@@ -9,7 +9,7 @@
 //! - A node never reads an older value of an attribute after a newer one.
 //! - A node that had contact with the witness before a revert detects the revert at its next contact.
 //! - The links that a fault has cut return at the same time, except after `Fault::IsolateUnevenly`.
-//! - The quorum device knows of a grant before it decides a tie.
+//! - The quorum device decides a tie for the grant's holder. `../topology/` checks the rules that ensure this.
 //! - No fault follows a downgrade to 0.3.0 until the other node has retired its ticket.
 
 mod action;
