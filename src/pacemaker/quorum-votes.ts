@@ -1,6 +1,7 @@
 // Reads the current votes. A replica is promoted only if the nodes that survive the primary keep quorum.
+import { parseCmap } from './corosync-links.js';
 import type { Hazard } from './hazards.js';
-import { tool } from './tools.js';
+import { corosyncMap, tool } from './tools.js';
 
 export interface QuorumVotes {
   readonly total: number;
@@ -36,6 +37,15 @@ export function readVotes(output: string): QuorumVotes | undefined {
 /** Returns undefined if Corosync does not answer or this node has no quorum. */
 export async function quorumVotes(): Promise<QuorumVotes | undefined> {
   return await tool('corosync-quorumtool', ['-s']).then(readVotes, () => undefined);
+}
+
+/**
+ * Reads Corosync's membership. Unlike the votes, it changes before a quorum device has voted.
+ * @returns a test for a node id, which always fails if Corosync does not answer
+ */
+export async function corosyncMembers(): Promise<(id: number) => boolean> {
+  const cmap = parseCmap(await corosyncMap().catch(() => ''));
+  return (id) => cmap.get(`runtime.members.${id}.status`) === 'joined';
 }
 
 const REPAIR_DEVICE =

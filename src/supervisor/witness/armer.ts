@@ -11,6 +11,7 @@ import {
   type PairEngine,
 } from '../../fencing/arming.js';
 import type { ParameterValues } from '../../pacemaker/parameters.js';
+import { corosyncMembers } from '../../pacemaker/quorum-votes.js';
 import { queryAttributes } from '../../pacemaker/tools.js';
 import type { Arming } from '../../state/arming-record.js';
 import { nodeStateAttribute, parseNodeState } from '../../state/attribute.js';
@@ -63,7 +64,7 @@ export class Armer {
   /** Why this node, or else its peer, could not take a ticket. */
   #obstacle: string | undefined;
   #partner: string | undefined;
-  /** With more than three votes, the primary also needs the witnesses that did not issue its ticket. */
+  /** The primary does not reach most of the votes, although the issuer of its ticket answers. */
   #lacksMajority = false;
   #isBusy = false;
   /** The steps follow quickly for a while after this time. */
@@ -96,7 +97,9 @@ export class Armer {
   async reachesMajority(): Promise<boolean> {
     const [{ own, client }, { settings }] = [this.#tickets, this];
     if (!own || !settings) return false;
-    return await reachesMajority(client, settings, this.#parts.launch.node, own);
+    const hasOtherNodes = settings.voters.filter(({ is_node }) => is_node).length > 2;
+    const isMember = hasOtherNodes ? await corosyncMembers() : () => false;
+    return await reachesMajority(client, settings, { ...own, me: this.#parts.launch.node }, isMember);
   }
 
   /** Undefined without the parameter, once no ticket binds this node. */
@@ -183,7 +186,7 @@ export class Armer {
     if (this.#settings && 'problem' in this.#settings) return this.#settings.problem;
     if (partnerOf(this.#state.local.seen) === undefined) return this.#trouble ?? UNPROTECTED;
     if (this.#isSteady && this.#lacksMajority)
-      return 'too few witnesses answer: restart kemari-witness on every node';
+      return 'too few cluster members run a witness that answers: start the absent nodes, and restart kemari-witness on every node';
     return this.#trouble ?? this.#obstacle ?? ARMING;
   }
 

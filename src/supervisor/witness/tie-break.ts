@@ -2,10 +2,8 @@
 // the only copy of the guest. That node therefore makes the device prefer it.
 import type { Logger } from 'pino';
 import { limits } from '../../common/limits.js';
-import { parseCmap } from '../../pacemaker/corosync-links.js';
 import { hasPreference, preferNode, withdrawPreference } from '../../pacemaker/device-preference.js';
-import { quorumVotes } from '../../pacemaker/quorum-votes.js';
-import { corosyncMap } from '../../pacemaker/tools.js';
+import { corosyncMembers, quorumVotes } from '../../pacemaker/quorum-votes.js';
 import { AttributeReconciler } from '../cluster/attribute-reconciler.js';
 
 const PREFERRED = 'preferred';
@@ -53,8 +51,8 @@ export class TieBreak {
     await this.#preference.settle(limits.cluster_tool_ms);
     if (!this.isWanted || !this.#preference.isSettled) return false;
     if (this.#isInTime) return true;
-    const cmap = parseCmap(await corosyncMap().catch(() => ''));
-    if (cmap.get(`runtime.members.${peer_id}.status`) === 'joined') return (this.#isInTime = this.isWanted);
+    const isMember = await corosyncMembers();
+    if (isMember(peer_id)) return (this.#isInTime = this.isWanted);
     return (await quorumVotes())?.members.every(({ id }) => id !== peer_id) ?? false;
   }
 }

@@ -53,9 +53,14 @@ export class WitnessCoordinator {
     const { phase, local } = this.#state;
     const hasOnlyCopy =
       phase === 'running' && ['solo', 'syncing', 'parked'].includes(local.seen?.state ?? '');
-    // The preference must precede the grant.
-    const mayClaim = this.#isContinuing || (this.tickets.own?.side === 'primary' && this.#isPeerSuspect);
-    this.#tieBreak.want(needsTieBreak && (hasOnlyCopy || mayClaim));
+    this.#tieBreak.want(needsTieBreak && (hasOnlyCopy || this.#isContinuing || this.#expectsGrant));
+  }
+
+  /** True while the witness confirms that it hears only this primary. The preference must precede the grant. */
+  get #expectsGrant(): boolean {
+    const { own, heartbeat, refusal } = this.tickets;
+    const isCurrent = heartbeat !== undefined && monotonic() - heartbeat.contact.at < witnessLimits.reply_ms;
+    return own?.side === 'primary' && this.#isPeerSuspect && isCurrent && refusal === undefined;
   }
 
   /** Whether the quorum will follow a grant to this primary, so that the lost peer cannot have it fenced. */
@@ -177,7 +182,7 @@ export class WitnessCoordinator {
     // The peer may have failed, and Pacemaker is about to promote its guests.
     if (monotonic() - (this.#silentSince ?? -Infinity) < limits.cib_hold_detection_ms)
       this.#state.holdCibWrites(witnessLimits.reply_ms);
-    if (this.tickets.own?.side !== 'primary' || !this.#isPeerSuspect || this.#isContinuing) return;
+    if (!this.#expectsGrant || this.#isContinuing) return;
     this.#isContinuing = true;
     // A short token can end the peer's membership before the grant is due, so the tie-break is checked first.
     const isDue = this.#peer_silent_ms >= witnessLimits.silence_ms;

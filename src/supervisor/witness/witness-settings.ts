@@ -91,21 +91,26 @@ export async function chooseWitness(
     : 'no host outside the pair runs a witness: add one to the parameter witness';
 }
 
-/** Whether this node reaches most of the votes now. Returns as soon as enough witnesses have answered. */
+/**
+ * Whether this node reaches most of the votes now. Returns as soon as enough witnesses have answered.
+ * @param isMember whether a node is in this node's Corosync membership. The witness of another node has no vote to give.
+ */
 export function reachesMajority(
   client: WitnessClient,
   { key, hosts, voters }: UsableSettings,
-  me: string,
-  { host, peer }: { readonly host: string; readonly peer: string },
+  { me, host, peer }: { readonly me: string; readonly host: string; readonly peer: string },
+  isMember: (id: number) => boolean,
 ): Promise<boolean> {
-  const reached = [{ name: host }];
+  const counts = (name: string) =>
+    voters.some((one) => one.name === name && (!one.is_node || isMember(one.id)));
+  const reached = counts(host) ? [{ name: host }] : [];
   if (isMajority(voters, me, reached)) return Promise.resolve(true);
   return new Promise((resolve) => {
     const ask = async (other: WitnessHost) => {
       if (await client.ping(other, key)) reached.push(other);
       if (isMajority(voters, me, reached)) resolve(true);
     };
-    const others = hosts.filter(({ name }) => ![me, host, peer].includes(name));
+    const others = hosts.filter(({ name }) => counts(name) && ![me, host, peer].includes(name));
     void Promise.all(others.map(ask)).then(() => {
       resolve(false);
     });
