@@ -20,6 +20,7 @@ import { readOverview } from '../monitoring/overview.js';
 import { quorumVotes } from '../pacemaker/quorum-votes.js';
 import { cib, clusterStatus, corosyncMap, fencersOf, fencingRecords } from '../pacemaker/tools.js';
 import { examineGap } from '../tune/describe.js';
+import { examineTuning } from '../tune/examine-tuning.js';
 import { collectHostEvidence, syncAddressesOf } from './host-evidence.js';
 import { collectSelftestEvidence } from './selftest-evidence.js';
 import { collectGapEvidence } from './tune-evidence.js';
@@ -34,7 +35,10 @@ export async function doctor({ json }: { readonly json: boolean }, env: Environm
   const configuration = await cib();
   const { cluster, host } = await collectEvidence(configuration, env);
   // Without Corosync's timers, the finding about quorum reports the error.
-  const gap = await collectGapEvidence(configuration).then(examineGap, () => []);
+  const gap = await collectGapEvidence(configuration).then(
+    (evidence) => [...examineGap(evidence), ...examineTuning(evidence)],
+    () => [],
+  );
   const throttle = examineThrottle(cluster.settings, availableParallelism());
   const timeouts = cluster.settings.vms.flatMap(({ id, resource }) => {
     const memory_mib = host.vms.find((vm) => vm.id === id)?.memory_mib ?? 0;

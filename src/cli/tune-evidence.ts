@@ -7,10 +7,11 @@ import { limits } from '../common/limits.js';
 import { descendants, type Element } from '../common/xml.js';
 import { readVm } from '../config/read-config.js';
 import { replicatedDisks, sharedDisks } from '../config/replicated-disks.js';
-import { hasWitness, readSettings, type VmSettings } from '../doctor/settings.js';
+import { readSettings, type VmSettings } from '../doctor/settings.js';
 import { isYes, nodeNamesById } from '../pacemaker/cib.js';
 import { parseCmap } from '../pacemaker/corosync-links.js';
 import { fencingWaitsOf } from '../pacemaker/early-promotion.js';
+import { promoteHazardsOf } from '../pacemaker/failed-promote.js';
 import { readParameters } from '../pacemaker/parameters.js';
 import { quorumVotes } from '../pacemaker/quorum-votes.js';
 import { pairsOf } from '../pacemaker/resources.js';
@@ -79,11 +80,13 @@ async function readEnd(path: string): Promise<string> {
 }
 
 async function inspectVm(cib: Element, vm: VmSettings): Promise<VmEvidence> {
-  const has_witness = hasWitness(vm);
+  const has_witness = /[^\s;,]/.test(vm.environment['OCF_RESKEY_witness'] ?? '');
   const values = has_witness ? [...(await queryAttributes(witnessAttribute(vm.id))).values()] : [];
   const reports = values.flatMap((text) => parseWitnessReport(text) ?? []);
   return {
     ...{ id: vm.id, has_witness, waits: fencingWaitsOf(cib, vm.resource) },
+    promote_hazards: promoteHazardsOf(cib, vm.resource),
+    issuer: reports.find(({ armed }) => armed)?.host ?? undefined,
     unarmed_reason: reports.some(({ armed }) => armed)
       ? undefined
       : (reports.find(({ reason }) => reason !== null)?.reason ?? undefined),

@@ -1,7 +1,5 @@
-import { hasFailureLimit } from '../pacemaker/early-promotion.js';
 import type { WitnessStatus } from '../state/witness-attribute.js';
 import type { DoctorEvidence, Finding } from './finding.js';
-import { hasWitness, type VmSettings } from './settings.js';
 
 /** Reports on each VM that has the parameter `witness`. The check of the resource reports a VM that is not protected. */
 export function examineWitness({ protection }: Pick<DoctorEvidence, 'protection'>): readonly Finding[] {
@@ -23,17 +21,4 @@ function findingOf({ armed, host, reason, failover_waits }: WitnessStatus): Omit
     note: true,
     says: `${says}, but a failover waits for fencing: ${failover_waits}`,
   };
-}
-
-/** The agent lets a blocked promote fail only if Pacemaker then keeps the replica. */
-export function examineFailureLimit(vm: VmSettings): readonly Finding[] {
-  if (!hasWitness(vm) || !hasFailureLimit(vm.resource)) return [];
-  return [
-    {
-      about: `witness of ${vm.id}`,
-      verdict: 'weak',
-      says: 'migration-threshold is set: a promote without a grant keeps waiting, and blocks the next fencing attempt and all other resources',
-      remedy: `pcs resource meta ${vm.id} migration-threshold=INFINITY`,
-    },
-  ];
 }

@@ -5,7 +5,7 @@ import { examineQuorumLoss } from './examine-quorum-loss.js';
 import { examineRace } from './examine-race.js';
 import { examineSchema } from './examine-schema.js';
 import { examineVm } from './examine-vm.js';
-import { examineFailureLimit, examineWitness } from './examine-witness.js';
+import { examineWitness } from './examine-witness.js';
 import type { DoctorEvidence, Finding } from './finding.js';
 
 /** Runs all checks. Pure. */
@@ -20,7 +20,6 @@ export function examine(evidence: DoctorEvidence): readonly Finding[] {
     ...examineSchema(evidence.settings),
     ...evidence.settings.vms.flatMap((vm) => examineVm(vm, evidence)),
     ...examineWitness(evidence),
-    ...evidence.settings.vms.flatMap(examineFailureLimit),
   ];
 }
 

@@ -18,11 +18,6 @@ export interface VmSettings {
   readonly environment: Readonly<Record<string, string>>;
 }
 
-/** Whether the parameter `witness` names a host. */
-export function hasWitness({ environment }: VmSettings): boolean {
-  return /[^\s;,]/.test(environment['OCF_RESKEY_witness'] ?? '');
-}
-
 /** The CIB settings that affect a failover. */
 export interface ClusterSettings extends FencingSettings {
   /** The CIB's validate-with. */

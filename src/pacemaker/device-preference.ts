@@ -6,20 +6,28 @@ import { readdir, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { limits } from '../common/limits.js';
 import { parseCmap } from './corosync-links.js';
-import { corosyncMap, tool } from './tools.js';
+import { corosyncMap, queryAttributes, tool } from './tools.js';
 
 export const HEURISTICS = 'quorum.device.heuristics.';
 export const PREFERENCE_KEY = `${HEURISTICS}exec_kemari`;
 const MODE_KEY = `${HEURISTICS}mode`;
+
+/** The private node attribute that tells the other nodes of the heuristic. */
+const ATTRIBUTE = 'kemari.tie-break';
 
 const markerIn = (run_dir: string): string => join(run_dir, 'prefers-node');
 
 const cmapctl = (...args: string[]): Promise<string> =>
   tool('corosync-cmapctl', args, limits.record_bytes, limits.cluster_tool_max_ms);
 
+/** Pacemaker may be stopped, and the heuristic matters more than the attribute. */
+const publish = (...change: string[]): Promise<unknown> =>
+  tool('attrd_updater', ['-p', '-n', ATTRIBUTE, ...change]).catch(() => undefined);
+
 /** In the mode `sync`, corosync-qdevice runs the heuristic at each membership change and when it connects. */
 async function setHeuristic(): Promise<void> {
   await Promise.all([
+    publish('-U', 'true'),
     cmapctl('-s', PREFERENCE_KEY, 'str', '/bin/true'),
     cmapctl('-s', MODE_KEY, 'str', 'sync'),
   ]);
@@ -27,6 +35,11 @@ async function setHeuristic(): Promise<void> {
 
 async function hasHeuristic(): Promise<boolean> {
   return parseCmap(await corosyncMap()).has(PREFERENCE_KEY);
+}
+
+/** The nodes that have the heuristic. A lost node stays listed until Corosync has detected the loss. */
+export async function preferredNodes(): Promise<string[]> {
+  return [...(await queryAttributes(ATTRIBUTE)).keys()];
 }
 
 /** Whether this VM has asked for the preference. */
@@ -50,8 +63,9 @@ export async function withdrawPreference(run_dir: string): Promise<void> {
   const root = dirname(run_dir);
   const isNeeded = async () => (await readdir(root)).some((name) => wantsPreference(join(root, name)));
   await rm(markerIn(run_dir), { force: true });
-  if ((await isNeeded()) || !(await hasHeuristic())) return;
-  await cmapctl('-d', MODE_KEY, PREFERENCE_KEY);
+  if (await isNeeded()) return;
+  await publish('-D');
+  if (await hasHeuristic()) await cmapctl('-d', PREFERENCE_KEY, MODE_KEY);
   // Another VM may have set the heuristic between the check and the deletion.
   if (await isNeeded()) await setHeuristic();
 }

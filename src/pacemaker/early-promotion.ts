@@ -3,7 +3,7 @@ import { descendants, type Element } from '../common/xml.js';
 import { isYes } from './cib.js';
 import { prerequisitesOf, type Prerequisite } from './constraints.js';
 import type { Hazard } from './hazards.js';
-import { INFINITY, parseScore, type ResourceSettings } from './resource-settings.js';
+import type { ResourceSettings } from './resource-settings.js';
 import { idOf, pairsOf } from './resources.js';
 
 export interface FencingWait extends Hazard {
@@ -47,22 +47,6 @@ export function fencingWaitsOf(cib: Element, vm: ResourceSettings): FencingWait[
   const [clone] = vm.path;
   if (!clone) return [];
   return [...resourceWaits(cib, vm, clone), ...propertyWaits(cib), ...orderWaits(cib, vm, clone)];
-}
-
-/** Whether a few failures make Pacemaker stop an instance and ban it from its node. */
-export function hasFailureLimit(vm: ResourceSettings): boolean {
-  const threshold = parseScore(vm.meta('migration-threshold'));
-  return threshold > 0 && threshold < INFINITY;
-}
-
-/** Whether Pacemaker reacts to a failed promote with a demote. Any other reaction discards the replica. */
-export function demotesAfterPromote({ operations }: ResourceSettings): boolean {
-  return operations.find(({ name }) => name === 'promote')?.on_fail === 'demote';
-}
-
-/** Whether Pacemaker keeps the replica after a failed promote. */
-export function survivesFailedPromote(vm: ResourceSettings): boolean {
-  return demotesAfterPromote(vm) && !hasFailureLimit(vm);
 }
 
 export function needsFencing(requires: string | undefined): boolean {

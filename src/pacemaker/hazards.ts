@@ -32,7 +32,7 @@ export function hazardsOf(cib: Element, vm: ResourceSettings): Hazard[] {
   const hazards = [
     ...restartOrdersOf(cib, clone).flatMap((order) => orderHazards(cib, vm, idOf(clone), order)),
     ...colocationHazards(cib, clone),
-    ...preferenceHazards(cib, vm, clone),
+    ...preferenceHazards(cib, vm, clone, LOWEST_REPLICA_SCORE),
     ...operationHazards(vm),
     ...fencingConstraintHazards(cib, vm),
     ...bootOrderHazards(cib, vm),
@@ -114,7 +114,13 @@ function isPaired(cib: Element, vm: ResourceSettings, clone: Element): boolean {
   return isYes(vm.cloneMeta('interleave')) && colocationsOf(cib, clone).some(pairs);
 }
 
-function preferenceHazards(cib: Element, vm: ResourceSettings, clone: Element): Hazard[] {
+/** @param score the promotion score that adds to the stickiness */
+export function preferenceHazards(
+  cib: Element,
+  vm: ResourceSettings,
+  clone: Element,
+  score: number,
+): Hazard[] {
   const outweighing = (instanceScore: number) => {
     const ids = placementPreferences(cib, clone, instanceScore);
     // With spare nodes, any version can move both instances to two preferred nodes.
@@ -125,7 +131,7 @@ function preferenceHazards(cib: Element, vm: ResourceSettings, clone: Element): 
     reason: `the constraint ${id} has an infinite score, and ${idOf(clone)} is colocated with a clone: ${effect}`,
     next_step: `remove it, and create it again with the score ${ADVISED_SCORE}: pcs constraint remove ${id}`,
   }));
-  const [id] = outweighing(stickinessOf(vm) + LOWEST_REPLICA_SCORE);
+  const [id] = outweighing(stickinessOf(vm) + score);
   if (id === undefined) return ties;
   const isInherited = vm.meta('resource-stickiness') === vm.cloneMeta('resource-stickiness');
   const next_step = vm.has_spare_nodes

@@ -221,7 +221,7 @@ export class Supervisor {
   async stop(shutdownMs: number, mode: ShutdownMode): Promise<void> {
     // The reporter comes first, because the stop replaces the phase that tells of a failure.
     await Promise.all([this.#reporter.withdraw(), this.#stopper.stop(shutdownMs, mode)]);
-    await this.#witness.armer.withdraw();
+    await this.#witness.withdraw();
   }
 
   /** See {@link SigtermWatch.check}. */

@@ -18,16 +18,23 @@ function setOnPrimitive(
   return ['crm_resource', '--resource', id, ...kind, '--force', ...edit];
 }
 
-export function witnessChange(vms: readonly (readonly [id: string, hosts: readonly string[]])[]): Change {
+const idsOf = (vms: readonly VmSettings[]): string => vms.map(({ id }) => id).join(', ');
+const witnessOf = ({ environment }: VmSettings): string | undefined => environment['OCF_RESKEY_witness'];
+
+export function witnessChange(vms: readonly (readonly [vm: VmSettings, hosts: readonly string[]])[]): Change {
   const values = new Set(vms.map(([, hosts]) => `"${hosts.join(' ')}"`));
   return {
     id: 'witness',
-    summary: `Set witness=${[...values].join(' or ')} for ${vms.map(([id]) => id).join(', ')}`,
+    summary: `Set witness=${[...values].join(' or ')} for ${idsOf(vms.map(([vm]) => vm))}`,
     benefit: "After a node failure, the witness's grant replaces the wait for the fencing.",
     risk: 'If the witness and a node fail at the same time, the guest waits for one of them or for "kemari disarm". If a secondary stalls for a second, the guest is unprotected until a new initial sync has ended.',
     other_resources: 'None.',
-    commands: vms.map(([id, hosts]) => setOnPrimitive(id, [], 'witness', hosts.join(' '))),
-    undo: vms.map(([id]) => setOnPrimitive(id, [], 'witness', undefined)),
+    commands: vms.flatMap(([vm, hosts]) => [
+      // An armed pair keeps its ticket for as long as the parameter names the issuer.
+      ...(witnessOf(vm) === undefined ? [] : [setOnPrimitive(vm.id, [], 'witness', undefined)]),
+      setOnPrimitive(vm.id, [], 'witness', hosts.join(' ')),
+    ]),
+    undo: vms.map(([vm]) => setOnPrimitive(vm.id, [], 'witness', witnessOf(vm))),
   };
 }
 
@@ -40,13 +47,9 @@ export function witnessRemoval(vms: readonly VmSettings[]): Change {
     risk: 'After a node failure, the guest waits for the fencing.',
     other_resources: 'None.',
     commands: vms.map(({ id }) => setOnPrimitive(id, [], 'witness', undefined)),
-    undo: vms.map(({ id, environment }) =>
-      setOnPrimitive(id, [], 'witness', environment['OCF_RESKEY_witness']),
-    ),
+    undo: vms.map((vm) => setOnPrimitive(vm.id, [], 'witness', witnessOf(vm))),
   };
 }
-
-const idsOf = (vms: readonly VmSettings[]): string => vms.map(({ id }) => id).join(', ');
 
 /** The primitive's value overrides all others, and does not reach the other members of a group. */
 function metaChange(
@@ -70,7 +73,17 @@ export function requiresChange(vms: readonly VmSettings[]): Change {
     benefit: 'Pacemaker promotes the replica while the fencing runs.',
     risk: 'If there is no grant and the fencing fails or starts late, Pacemaker records a failed promote action. It keeps the replica and promotes it after the fencing.',
     other_resources:
-      'They still wait for the fencing. In that case, the next fencing attempt starts up to about 2 s later.',
+      'They still wait for the fencing. If there is no grant, a second fencing attempt starts about 2 s later. If the DC is also busy, the first attempt starts about 2 s later for each VM.',
+  };
+}
+
+/** Reverts `requiresChange` where it is of no use or unsafe. */
+export function requiresRemoval(vms: readonly VmSettings[]): Change {
+  return {
+    ...metaChange(vms, 'requires', 'fencing'),
+    benefit: 'A promote action that waits cannot block the fencing.',
+    risk: 'After the loss of the primary, the guest waits for the fencing.',
+    other_resources: 'None.',
   };
 }
 
@@ -85,7 +98,7 @@ export function thresholdChange(vms: readonly VmSettings[]): Change {
 
 const PROPERTIES = {
   'no-quorum-policy': {
-    benefit: 'A node that loses quorum keeps its guests, instead of shutting them down.',
+    benefit: 'Pacemaker keeps the guests of a node that loses quorum, and starts or promotes nothing there.',
     risk: 'A node that is cut off runs its guests until it is fenced. An unprotected guest keeps answering there.',
     other_resources:
       'They also keep running on a node without quorum, until that node is fenced. One that does not require fencing can run on two nodes meanwhile.',

@@ -1,5 +1,6 @@
 import type { ClusterSettings } from '../doctor/settings.js';
 import type { FencingWait } from '../pacemaker/early-promotion.js';
+import type { PromoteHazard } from '../pacemaker/failed-promote.js';
 import type { QuorumVotes } from '../pacemaker/quorum-votes.js';
 
 export interface FenceTime {
@@ -13,11 +14,14 @@ export interface VmEvidence {
   readonly id: string;
   /** The parameter `witness` is set. */
   readonly has_witness: boolean;
+  /** The host with whose witness the pair is armed. */
+  readonly issuer: string | undefined;
   /** Why the pair is not armed, if its instances report that. */
   readonly unarmed_reason: string | undefined;
   /** Why a promotion must wait for the fencing with any settings. */
   readonly disk_wait: string | undefined;
   readonly waits: readonly FencingWait[];
+  readonly promote_hazards: readonly PromoteHazard[];
 }
 
 /** What the expected gap depends on. */

@@ -3,25 +3,21 @@ import { advisedActionLimit } from '../doctor/examine-throttle.js';
 import { canLoseQuorum, SBD_RESET } from '../doctor/examine-quorum-loss.js';
 import type { VmSettings } from '../doctor/settings.js';
 import { timeOf } from '../pacemaker/fencing-settings.js';
-import {
-  advisedTransitionDelay,
-  demotesAfterPromote,
-  EARLY_PROPERTIES,
-  hasFailureLimit,
-  type FencingWait,
-} from '../pacemaker/early-promotion.js';
+import { advisedTransitionDelay, EARLY_PROPERTIES, type FencingWait } from '../pacemaker/early-promotion.js';
 import { operationHazards } from '../pacemaker/hazards.js';
 import { topologyObstacle } from '../witness/topology.js';
 import type { Advice, Change, Proposal } from './change.js';
 import {
   propertyChange,
   requiresChange,
+  requiresRemoval,
   thresholdChange,
   witnessChange,
   witnessRemoval,
   type Property,
 } from './cib-changes.js';
 import type { FenceTime, GapEvidence, TuneEvidence, VmEvidence } from './evidence.js';
+import { hasWrongIssuer, isPromotedEarly } from './examine-tuning.js';
 import { expectedGaps, type GapInputs, type Gaps } from './gap.js';
 import { planTimers, timersOf } from './timers.js';
 import { chooseWitness } from './witness.js';
@@ -84,24 +80,22 @@ function reloadObstacle({ id, resource, nodes_without_reload }: VmSettings): Adv
 }
 
 /** A promotion that gets no grant can fail. That must not cost the replica. */
-function promoteObstacle({ id, resource }: VmSettings, refused: 'witness' | 'requires'): Advice | undefined {
-  if (demotesAfterPromote(resource)) return undefined;
-  return {
-    refused,
-    reason: `the promote operation of ${id} lacks on-fail=demote, so Pacemaker would discard the replica if it had to wait`,
-    next_step: 'give it on-fail=demote, then run kemari tune again; kemari doctor shows the command',
-  };
+function promoteObstacle(
+  { promote_hazards }: VmEvidence,
+  refused: 'witness' | 'requires',
+): Advice | undefined {
+  const hazard = promote_hazards.find(({ cause }) => cause !== 'migration-threshold');
+  return hazard && { refused, reason: hazard.reason, next_step: hazard.next_step };
 }
 
 function planVm(evidence: TuneEvidence, vm: VmEvidence, settings: VmSettings): VmPlan {
-  const keeps_witness = vm.has_witness && !topologyObstacle(evidence.cmap, evidence.settings.nodes.length);
+  const is_supported = !topologyObstacle(evidence.cmap, evidence.settings.nodes.length);
+  const keeps_witness = vm.has_witness && is_supported && !hasWrongIssuer(evidence, vm);
   const found = keeps_witness
     ? undefined
     : chooseWitness(evidence, evidence.searches.get(vm.id) ?? { answering: [] });
   const choice =
-    found && 'hosts' in found
-      ? (reloadObstacle(settings) ?? promoteObstacle(settings, 'witness') ?? found)
-      : found;
+    found && 'hosts' in found ? (reloadObstacle(settings) ?? promoteObstacle(vm, 'witness') ?? found) : found;
   const hosts = choice && 'hosts' in choice ? choice.hosts : undefined;
   const lasting = vm.waits.filter((wait) => !isRemovable(wait));
   const advice: Advice[] = choice && 'reason' in choice ? [choice] : [];
@@ -118,10 +112,7 @@ function planVm(evidence: TuneEvidence, vm: VmEvidence, settings: VmSettings): V
   else
     for (const { cause, reason, next_step } of lasting)
       advice.push({ ...(cause === 'unfencing' && { refused: 'requires' }), reason, next_step });
-  const unsafe =
-    keeps_witness && vm.disk_wait === undefined && lasting.length === 0
-      ? promoteObstacle(settings, 'requires')
-      : undefined;
+  const unsafe = keeps_witness ? promoteObstacle(vm, 'requires') : undefined;
   if (unsafe) advice.push(unsafe);
   return {
     ...{ vm, settings, hosts, advice },
@@ -168,15 +159,22 @@ export function planTuning(evidence: TuneEvidence, token_ms?: number): Plan {
     evidence.settings.vms.filter(({ id }) => id === vm.id).map((settings) => planVm(evidence, vm, settings)),
   );
   const early = plans.filter(({ gets_witness, can_be_early }) => gets_witness && can_be_early);
-  const witnesses = plans.flatMap(({ vm, hosts }) => (hosts ? [[vm.id, hosts] as const] : []));
+  const witnesses = plans.flatMap(({ settings, hosts }) => (hosts ? [[settings, hosts] as const] : []));
   const requires = early.filter(({ vm }) => vm.waits.some(({ cause }) => cause === 'requires'));
   const properties = planProperties(evidence, early);
   const timing = planTimers(evidence, token_ms);
   const quorum = planQuorumLoss(evidence);
   const settingsOf = (isWanted: (plan: VmPlan) => boolean) =>
     plans.filter(isWanted).map(({ settings }) => settings);
+  const reverts = (plan: VmPlan) =>
+    plan.vm.has_witness &&
+    isPromotedEarly(plan.vm) &&
+    (!plan.gets_witness || !!promoteObstacle(plan.vm, 'requires'));
+  const reverted = settingsOf(reverts);
   const limited = settingsOf(
-    ({ gets_witness, settings }) => gets_witness && hasFailureLimit(settings.resource),
+    (plan) =>
+      (plan.gets_witness || (isPromotedEarly(plan.vm) && !reverts(plan))) &&
+      plan.vm.promote_hazards.some(({ cause }) => cause === 'migration-threshold'),
   );
   const unsupported = settingsOf(
     ({ vm, gets_witness, settings }) => vm.has_witness && !gets_witness && !reloadObstacle(settings),
@@ -185,6 +183,7 @@ export function planTuning(evidence: TuneEvidence, token_ms?: number): Plan {
     ...quorum.changes,
     ...timing.changes,
     ...(limited.length > 0 ? [thresholdChange(limited)] : []),
+    ...(reverted.length > 0 ? [requiresRemoval(reverted)] : []),
     ...(unsupported.length > 0 ? [witnessRemoval(unsupported)] : []),
     // The reloads run while Pacemaker's limits still apply.
     ...(witnesses.length > 0 ? [witnessChange(witnesses)] : []),

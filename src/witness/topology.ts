@@ -52,7 +52,8 @@ function deviceObstacle(cmap: Cmap, nodes: number): Hazard | undefined {
   if (/^(?:off|no|0)$/i.test(cmap.get('quorum.device.net.keep_active_partition_tie_breaker') ?? ''))
     return {
       reason: `keep_active_partition_tie_breaker is off, ${MAY_DIFFER}`,
-      next_step: 'remove it from corosync.conf, then restart corosync-qdevice on every node',
+      next_step:
+        'remove it from corosync.conf on every node, run corosync-cfgtool -R, then restart corosync-qdevice on every node',
     };
   // The site's heuristics can pass on both sides, and a further one cannot outweigh them.
   if (![...cmap.keys()].some((key) => key.startsWith(`${HEURISTICS}exec_`) && key !== PREFERENCE_KEY))

@@ -1,7 +1,8 @@
 // Builds the evidence of a cluster as pcs sets it up.
-import { parseXml } from '../../src/common/xml.js';
+import { parseXml, type Element } from '../../src/common/xml.js';
 import { readSettings } from '../../src/doctor/settings.js';
 import { fencingWaitsOf } from '../../src/pacemaker/early-promotion.js';
+import { promoteHazardsOf } from '../../src/pacemaker/failed-promote.js';
 import type { TuneEvidence, VmEvidence } from '../../src/tune/evidence.js';
 
 type Pairs = Readonly<Record<string, string>>;
@@ -19,8 +20,15 @@ export interface Cluster extends Partial<Pick<TuneEvidence, 'votes' | 'uses_sbd'
   readonly meta?: Pairs;
   readonly clone?: Pairs;
   readonly operations?: string;
+  readonly constraints?: string;
   readonly promote_on_fail?: string;
 }
+
+/** The preference outweighs the stickiness, but not the score of a replica. */
+export const PREFERRED_SPARE: Cluster = {
+  ...{ nodes: 3, clone: { 'clone-max': '2' }, properties: { 'dc-version': '2.1.5' } },
+  constraints: '<rsc_location id="prefers" rsc="vm1-clone" node="n3" score="50"/>',
+};
 
 const nvpairs = (pairs: Pairs = {}) =>
   Object.entries(pairs)
@@ -29,17 +37,22 @@ const nvpairs = (pairs: Pairs = {}) =>
 
 const numbered = (prefix: string, length: number) => Array.from({ length }, (_, at) => `${prefix}${at + 1}`);
 
-export function evidenceOf(cluster: Cluster = {}): TuneEvidence {
-  const { nodes = 2, qdevice = nodes === 2, vms = 1, properties = {}, key_error } = cluster;
+export function cibOf(cluster: Cluster): Element {
+  const { nodes = 2, vms = 1, properties = {}, constraints = '' } = cluster;
   const names = numbered('n', nodes);
   const clones = numbered('vm', vms).map(
     (id) => `<clone id="${id}-clone"><meta_attributes>${nvpairs(cluster.clone)}</meta_attributes>
       <primitive id="${id}" provider="kemari" type="vm"><meta_attributes>${nvpairs(cluster.meta)}</meta_attributes>
       <operations><op id="${id}-promote" name="promote" on-fail="${cluster.promote_on_fail ?? 'demote'}"/>${cluster.operations ?? ''}</operations></primitive></clone>`,
   );
-  const cib = parseXml(`<cib><crm_config>${nvpairs(properties)}</crm_config>
+  return parseXml(`<cib><crm_config>${nvpairs(properties)}</crm_config>
     <nodes>${names.map((name) => `<node uname="${name}"/>`).join('')}</nodes>
-    <resources>${clones.join('')}</resources></cib>`);
+    <resources>${clones.join('')}</resources><constraints>${constraints}</constraints></cib>`);
+}
+
+export function evidenceOf(cluster: Cluster = {}): TuneEvidence {
+  const { nodes = 2, qdevice = nodes === 2, properties = {}, key_error } = cluster;
+  const [names, cib] = [numbered('n', nodes), cibOf(cluster)];
   const settings = readSettings(cib);
   const base_ms = Number(cluster.cmap?.['totem.token'] ?? 3000);
   const token_ms = base_ms + (nodes - 2) * Number(cluster.cmap?.['totem.token_coefficient'] ?? 650);
@@ -69,8 +82,9 @@ export function evidenceOf(cluster: Cluster = {}): TuneEvidence {
     votes: cluster.votes ?? { total, needed: Math.floor(total / 2) + 1, has_tie_breaker: false, members },
     searches: new Map(settings.vms.map(({ id }) => [id, search])),
     vms: settings.vms.map(({ id, resource }) => ({
-      ...{ id, has_witness: false, unarmed_reason: undefined, disk_wait: undefined },
+      ...{ id, has_witness: false, issuer: undefined, unarmed_reason: undefined, disk_wait: undefined },
       waits: fencingWaitsOf(cib, resource),
+      promote_hazards: promoteHazardsOf(cib, resource),
       ...cluster.vm,
     })),
   };

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
 import { commandText, describePlan, examineGap } from '../../src/tune/describe.js';
+import { examineTuning } from '../../src/tune/examine-tuning.js';
 import { planTuning } from '../../src/tune/plan.js';
-import { evidenceOf, type Cluster } from './cluster.js';
+import { evidenceOf, PREFERRED_SPARE, type Cluster } from './cluster.js';
 
 const PROPERTIES = { 'no-quorum-policy': 'freeze', 'transition-delay': '300ms', 'load-threshold': '0%' };
 const EARLY = ['transition-delay=300ms', 'load-threshold=0%'];
@@ -61,6 +62,13 @@ test.for<[string, Cluster, string[], string[]]>([
     { nodes: 4, qdevice: true },
     ['witness="third n1 n2 n3 n4"', ...EARLY, 'requires=quorum'],
     [],
+  ],
+  ['a preference that could move the replica', PREFERRED_SPARE, [], ['outweighs the stickiness']],
+  [
+    'a tuned VM whose promotion must not fail',
+    { ...TUNED, promote_on_fail: 'restart' },
+    ['requires=fencing'],
+    ['lacks on-fail=demote'],
   ],
   ['six nodes', { nodes: 6 }, [], ['at most 5']],
   ['unfencing', { meta: { requires: 'unfencing' } }, ['witness="third"'], ['unfencing']],
@@ -125,6 +133,7 @@ test('tune removes the witness from a cluster that does not support one', () => 
   const cmap = { ...TUNED.cmap, 'quorum.device.net.algorithm': 'lms' };
   const { changes, advice, vms } = planTuning(evidenceOf({ ...TUNED, cmap }));
   expect(changes.flatMap(({ commands }) => commands.map(commandText))).toEqual([
+    'crm_resource --resource vm1 --meta --force --set-parameter requires --parameter-value fencing',
     'crm_resource --resource vm1 --force --delete-parameter witness',
   ]);
   expect(advice).toMatchObject([{ refused: 'witness', reason: expect.stringContaining('lms') as string }]);
@@ -151,4 +160,27 @@ test('doctor has one finding for all VMs, and none without a VM', () => {
     'clients wait about 3.5 s if a primary fails, and 1 s if a secondary fails; see: kemari tune',
   ]);
   expect(examineGap(evidenceOf({ vms: 0 }))).toEqual([]);
+});
+
+const armedWith = (issuer: string): Cluster => ({ ...TUNED, vm: { has_witness: true, issuer } });
+
+test.for<[string, Cluster, string[], string[]]>([
+  ['nothing on a safe cluster', armedWith('third'), [], []],
+  ['nothing on an untuned cluster', { qdevice: false, clone: { 'migration-threshold': '3' } }, [], ['token']],
+  ['a failure limit', { ...TUNED, clone: { 'migration-threshold': '3' } }, ['weak'], ['migration-threshold']],
+  [
+    "a node's ticket beside a quorum device",
+    { ...armedWith('n2'), nodes: 4, qdevice: true },
+    ['bad'],
+    ['token', 'witness'],
+  ],
+  [
+    'a ticket in an unsupported cluster',
+    { ...armedWith('third'), cmap: { ...TUNED.cmap, 'quorum.device.net.algorithm': 'lms' } },
+    ['bad'],
+    ['requires', 'witness'],
+  ],
+])('doctor reports and tune corrects %s', ([, cluster, verdicts, changes]) => {
+  expect(examineTuning(evidenceOf(cluster)).map(({ verdict }) => verdict)).toEqual(verdicts);
+  expect(planTuning(evidenceOf(cluster)).changes.map(({ id }) => id)).toEqual(changes);
 });

@@ -128,13 +128,15 @@ function describeRejected({ has_replicated }: ForceEvidence, peer: string, disks
 }
 
 function describeLoss(
-  { resource, me, cluster, has_replicated }: ForceEvidence,
+  { resource, me, cluster, has_replicated, is_flush_strict }: ForceEvidence,
   record: ForcedBoot,
   peer: string,
   state: NodeState | undefined,
 ): string | undefined {
-  if (!has_replicated)
-    return state ? undefined : `Any guest memory on ${peer} is lost. Shared disks lose nothing.`;
+  const shared = is_flush_strict
+    ? 'Shared disks lose nothing.'
+    : 'With flush=memory, shared disks may lack the last acknowledged writes.';
+  if (!has_replicated) return state ? undefined : `Any guest memory on ${peer} is lost. ${shared}`;
   const kept = `keeps its disks until you run kemari invalidate ${resource} there`;
   if (state) {
     const hasData = state.sync !== 'none' && state.sync !== 'blank';

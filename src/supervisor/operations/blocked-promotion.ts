@@ -3,10 +3,12 @@
 // Otherwise it fails, and the node offers no promotion score until the obstacle is gone.
 import { AgentError } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
+import type { Element } from '../../common/xml.js';
 import type { Blocker } from '../../fencing/promotion/clearance.js';
-import { needsFencing, survivesFailedPromote } from '../../pacemaker/early-promotion.js';
+import { needsFencing } from '../../pacemaker/early-promotion.js';
+import { promoteHazardsOf } from '../../pacemaker/failed-promote.js';
 import type { FencingRecord } from '../../pacemaker/fencing-history.js';
-import type { ResourceSettings } from '../../pacemaker/resource-settings.js';
+import { readResourceSettings } from '../../pacemaker/resource-settings.js';
 
 /** A promotion that must wait for another node. */
 export class BlockedPromotion extends AgentError {
@@ -21,37 +23,37 @@ export class BlockedPromotion extends AgentError {
 /** The queries throw if the cluster does not answer. */
 export interface WaitQueries {
   readonly lastFencing: (node: string) => Promise<FencingRecord | undefined>;
-  readonly settings: () => Promise<ResourceSettings | undefined>;
+  /** Reads the CIB's configuration section. */
+  readonly configuration: () => Promise<Element>;
   readonly now: () => number;
 }
 
 /** Decides for one promote action when it stops waiting. */
 export class PromotionWait {
+  readonly #resource: string;
   readonly #queries: WaitQueries;
   /** The time of the first attempt, or of the last check that found a pending fence action. */
   #since: number | undefined;
   #hasSeenPending = false;
-  #settings: ResourceSettings | undefined;
+  #cib: Element | undefined;
 
-  constructor(queries: WaitQueries) {
+  constructor(resource: string, queries: WaitQueries) {
+    this.#resource = resource;
     this.#queries = queries;
   }
 
   /** Call this after each blocked attempt. Never throws: without an answer from the cluster, the wait continues. */
   async isOver(blocker: Blocker): Promise<boolean> {
-    const { lastFencing, settings, now } = this.#queries;
+    const { lastFencing, configuration, now } = this.#queries;
     this.#since ??= now();
     // The fence action of the same transition may not have reached the fencer yet.
     if (now() - this.#since < limits.blocked_promotion_ms) return false;
     try {
-      const vm = (this.#settings ??= await settings());
+      this.#cib ??= await configuration();
+      const vm = readResourceSettings(this.#cib, this.#resource);
+      if (!vm || promoteHazardsOf(this.#cib, vm).length > 0) return false;
       // If the VM requires fencing, Pacemaker has no fence action left when it promotes.
-      if (
-        !vm ||
-        !survivesFailedPromote(vm) ||
-        (blocker.cause === 'fencing' && needsFencing(vm.meta('requires')))
-      )
-        return false;
+      if (blocker.cause === 'fencing' && needsFencing(vm.meta('requires'))) return false;
       const status = (await lastFencing(blocker.node))?.status;
       if (status === 'pending') [this.#since, this.#hasSeenPending] = [now(), true];
       // The CIB records a successful fencing a moment after the fencer.

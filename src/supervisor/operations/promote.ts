@@ -5,7 +5,6 @@ import { limits } from '../../common/limits.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { forgetDegraded } from '../../pacemaker/degraded-monitors.js';
 import { lastFencings } from '../../pacemaker/fencing-history.js';
-import { readResourceSettings } from '../../pacemaker/resource-settings.js';
 import { cibConfiguration, fencingHistory } from '../../pacemaker/tools.js';
 import { currentStores } from '../../fencing/promotion/device-stores.js';
 import { offeredScore } from '../cluster/score-attribute.js';
@@ -113,9 +112,9 @@ export class Promoter {
   /** Retries transient errors, because a failed promote makes Pacemaker stop what may be the last live copy. */
   async #promote(deadline: number): Promise<Promoted> {
     this.#parts.log.info('promoting');
-    const wait = new PromotionWait({
+    const wait = new PromotionWait(this.#parts.launch.resource, {
       lastFencing: async (node) => lastFencings(await fencingHistory()).get(node),
-      settings: async () => readResourceSettings(await cibConfiguration(), this.#parts.launch.resource),
+      configuration: cibConfiguration,
       now: monotonic,
     });
     let obstacle: string | undefined;

@@ -35,7 +35,7 @@ export class WitnessCoordinator {
       this.#afterBeat();
     });
     this.armer = new Armer(parts, state, this.tickets);
-    this.#tieBreak = new TieBreak(parts.paths.run_dir, parts.log);
+    this.#tieBreak = new TieBreak(parts.paths.run_dir, parts.launch.node, parts.log);
   }
 
   /** Applies the parameters. Never throws. */
@@ -43,6 +43,11 @@ export class WitnessCoordinator {
     await this.armer.configure(values);
     this.poke();
     await this.#tieBreak.verify();
+  }
+
+  /** Removes the attribute and the tie-break after a stop. Waits a limited time. */
+  async withdraw(): Promise<void> {
+    await Promise.all([this.armer.withdraw(), this.#tieBreak.withdraw()]);
   }
 
   /** Call this on each tick and after each refresh. Never throws. */

@@ -5,7 +5,7 @@ import { Traffic } from '../../lab/traffic/traffic.js';
 import { SplitBrainDetector } from '../../scenarios/split-brain-detector.js';
 import { beginCondition } from './conditions.js';
 import { beginFault } from './faults.js';
-import type { Scenario } from './scenario.js';
+import type { NodeRole, Scenario } from './scenario.js';
 import { nodeOf, type Cast, type Site } from './site.js';
 import type { Outcome } from './verdict.js';
 
@@ -34,7 +34,7 @@ export async function play(
   const [boots, waits_before, only_copy] = [
     await guest.coldBoots(),
     await waits(),
-    nodeOfOnlyCopy(site, cast, scenario),
+    roleOfOnlyCopy(site, scenario),
   ];
 
   const began_ms = Date.now();
@@ -55,8 +55,8 @@ export async function play(
   const unsettled = await failureOf(recover(endings));
   const broken = await failureOf(traffic.answered(3, ANSWER_TIMEOUT_MS));
   const verdict = await traffic.stop();
-  if (!broken) assertConnectionIntact(verdict);
-  if (!broken && !unsettled) await detector.check();
+  if (!broken || verdict.answers_repeated > 0) assertConnectionIntact(verdict);
+  if (!unsettled) await detector.check();
 
   const isGuestLost = (await guest.coldBoots()) > boots || unsettled !== undefined;
   const lost: Outcome['lost'] = broken
@@ -67,13 +67,14 @@ export async function play(
   return {
     ...{ ...(lost && { lost }), fenced, is_ready: !unsettled },
     gap_ms: Math.round(traffic.answers.longestGap_ms(began_ms, Date.now())),
-    was_only_copy_fenced: only_copy !== undefined && fenced.includes(only_copy),
+    fenced_only_copy: only_copy && fenced.includes(nodeOf(cast, only_copy)) ? only_copy : undefined,
     waited_for_witness: (await waits()) > waits_before,
   };
 }
 
 /** The guest is unprotected if a condition has taken one of two nodes away. */
-function nodeOfOnlyCopy({ lab, guest }: Site, cast: Cast, { conditions }: Scenario): string | undefined {
-  const [absent] = conditions.flatMap((one) => ('node' in one ? nodeOf(cast, one.node) : []));
-  return absent !== undefined && lab.nodes.length === 2 ? guest.other(absent) : undefined;
+function roleOfOnlyCopy({ lab }: Site, { conditions }: Scenario): NodeRole | undefined {
+  const [absent] = conditions.flatMap((one) => ('node' in one ? one.node : []));
+  if (absent === undefined || lab.nodes.length > 2) return undefined;
+  return absent === 'primary' ? 'secondary' : 'primary';
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { scenarioOf, TOPOLOGIES, type Fault } from './scenario.js';
+import { scenarioOf, TOPOLOGIES, type Fault, type Role } from './scenario.js';
 import { isWorse, priceOf, type Outcome } from './verdict.js';
 
 const scenarios = (seed: number) => Array.from({ length: 60 }, (_, index) => scenarioOf(seed, index + 1));
@@ -16,13 +16,27 @@ test('60 scenarios are repeatable, and have every condition on every topology an
 const lost = (what: 'guest' | 'connection' | 'cluster') => ({ lost: { what, error: new Error(what) } });
 const stall = (holds_ms: number): Fault => ({ kind: 'stall', machine: 'primary', holds_ms });
 
+const partition = (some: Role[], others: Role[]): Fault => ({
+  kind: 'partition',
+  groups: [some, others],
+  holds_ms: 4000,
+});
+const FENCED = { ...lost('guest'), fenced_only_copy: 'primary' } as const;
+const WAITED = { ...lost('connection'), waited_for_witness: true };
+const WITHOUT_WITNESS = partition(['primary', 'device host'], ['secondary', 'third', 'fourth']);
+
 test.each<[Fault, Partial<Outcome>, boolean]>([
-  [stall(4000), { ...lost('guest'), was_only_copy_fenced: true }, true],
-  [stall(2000), { ...lost('guest'), was_only_copy_fenced: true }, false],
+  [stall(4000), FENCED, true],
+  [stall(2000), FENCED, false],
   [stall(4000), lost('guest'), false],
-  [{ kind: 'qnetd stall', holds_ms: 4000 }, { ...lost('guest'), was_only_copy_fenced: true }, false],
-  [stall(4000), { ...lost('connection'), waited_for_witness: true }, true],
-  [stall(4000), { ...lost('guest'), waited_for_witness: true }, false],
+  [{ kind: 'stall', machine: 'secondary', holds_ms: 4000 }, FENCED, false],
+  [{ kind: 'qnetd stall', holds_ms: 4000 }, FENCED, false],
+  [partition(['primary'], ['secondary', 'device host']), FENCED, true],
+  [partition(['primary'], ['secondary']), FENCED, false],
+  [partition(['primary', 'device host'], ['secondary']), FENCED, false],
+  [WITHOUT_WITNESS, WAITED, true],
+  [WITHOUT_WITNESS, { ...WAITED, ...lost('guest') }, false],
+  [partition(['primary'], ['secondary', 'third', 'fourth']), WAITED, false],
 ])('whether a printed price covers %j with %j', (fault, outcome, isCovered) => {
   expect(priceOf({ fault }, outcome as Outcome) !== undefined).toBe(isCovered);
 });

@@ -1,5 +1,5 @@
 // Decides whether a loss on the tuned cluster is one of the prices that `kemari tune` prints. Pure.
-import type { Scenario } from './scenario.js';
+import type { Fault, NodeRole, Scenario } from './scenario.js';
 
 /** Corosync's token and consensus after `kemari tune --apply`. */
 const DETECTION_MS = 2200;
@@ -11,18 +11,30 @@ export interface Outcome {
   readonly is_ready: boolean;
   readonly gap_ms: number;
   readonly fenced: readonly string[];
-  /** The fault isolated or stalled the node of an unprotected guest, and that node was fenced. */
-  readonly was_only_copy_fenced: boolean;
+  /** The role of the node that ran an unprotected guest, if that node was fenced. */
+  readonly fenced_only_copy: NodeRole | undefined;
   /** A node has waited because it had lost its peer and the witness together. */
   readonly waited_for_witness: boolean;
 }
 
+/** Whether one of two nodes stalls, or loses both its peer and the quorum device. */
+function silences(fault: Fault, node: NodeRole): boolean {
+  if (fault.kind !== 'partition') return fault.kind === 'stall' && fault.machine === node;
+  return fault.groups.some((group) => !group.includes(node) && group.length === 2);
+}
+
+/** Only three of four nodes have quorum without the host of the witness. */
+function partsQuorumFromWitness(fault: Fault): boolean {
+  if (fault.kind !== 'partition' || !fault.groups.flat().includes('device host')) return false;
+  return fault.groups.some((group) => group.length === 3 && !group.includes('device host'));
+}
+
 /** @returns the printed price that covers the loss */
 export function priceOf({ fault }: Pick<Scenario, 'fault'>, outcome: Outcome): string | undefined {
-  const isStall = (fault.kind === 'stall' || fault.kind === 'partition') && fault.holds_ms > DETECTION_MS;
-  if (outcome.lost?.what === 'guest' && isStall && outcome.was_only_copy_fenced)
+  const { lost, fenced_only_copy: node, waited_for_witness } = outcome;
+  if (lost?.what === 'guest' && node && silences(fault, node) && fault.holds_ms > DETECTION_MS)
     return 'the node of an unprotected guest stalled for longer than the detection time';
-  if (outcome.lost?.what === 'connection' && outcome.waited_for_witness)
+  if (lost?.what === 'connection' && waited_for_witness && partsQuorumFromWitness(fault))
     return 'the witness and a node failed together';
   return undefined;
 }

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { Blocker } from '../../../src/fencing/promotion/clearance.js';
 import type { FencingRecord } from '../../../src/pacemaker/fencing-history.js';
 import { PromotionWait } from '../../../src/supervisor/operations/blocked-promotion.js';
-import { evidenceOf, type Cluster } from '../../tune/cluster.js';
+import { cibOf, PREFERRED_SPARE, type Cluster } from '../../tune/cluster.js';
 
 type Fencer = FencingRecord['status'] | 'none' | 'silent';
 const TUNED: Cluster = { meta: { requires: 'quorum' } };
@@ -17,6 +17,7 @@ test.each<[string, Cluster, Blocker['cause'], Fencer[], number]>([
   ['ends after the fencing if the grant is missing', TUNED, 'witness', SUCCEEDS, 2],
   ['for a grant also ends without requires=quorum', {}, 'witness', ['none', 'none'], 1],
   ['for proof continues without requires=quorum', {}, 'fencing', FAILS, -1],
+  ['continues if a preference could move the replica', PREFERRED_SPARE, 'witness', FAILS, -1],
   ['continues while the fencer does not answer', TUNED, 'fencing', ['none', 'silent'], -1],
   ['continues without on-fail=demote', { ...TUNED, promote_on_fail: 'restart' }, 'fencing', FAILS, -1],
   [
@@ -28,9 +29,9 @@ test.each<[string, Cluster, Blocker['cause'], Fencer[], number]>([
   ],
 ])('the wait of a promote %s', async (_, cluster, cause, each_second, ends_at) => {
   let second = 0;
-  const wait = new PromotionWait({
+  const wait = new PromotionWait('vm1', {
     now: () => 1000 * second,
-    settings: () => Promise.resolve(evidenceOf(cluster).settings.vms[0]?.resource),
+    configuration: () => Promise.resolve(cibOf(cluster)),
     lastFencing: () => {
       const status = each_second[second];
       if (status === 'silent') return Promise.reject(new Error('no answer'));

@@ -9,12 +9,18 @@ import { TieBreak } from '../../../src/supervisor/witness/tie-break.js';
 
 const PEER = 2;
 const STATUS = `runtime.members.${PEER}.status`;
-const corosync = vi.hoisted(() => ({ cmap: new Map<string, string>(), quorate: [] as number[] }));
+const corosync = vi.hoisted(() => ({
+  cmap: new Map<string, string>(),
+  quorate: [] as number[],
+  preferred: ['n1'],
+}));
 
 vi.mock('../../../src/pacemaker/tools.js', () => ({
   corosyncMap: () =>
     Promise.resolve([...corosync.cmap].map(([key, value]) => `${key} (str) = ${value}`).join('\n')),
+  queryAttributes: () => Promise.resolve(new Map(corosync.preferred.map((node) => [node, 'true']))),
   tool: (name: string, [option, ...words]: string[]) => {
+    if (name === 'attrd_updater') return Promise.resolve('');
     if (name === 'corosync-quorumtool') {
       const rows = corosync.quorate.map((id) => `${id} 1 A,V,NMW n${id}`);
       const output = ['Total votes: 2', 'Quorum: 2', ...rows].join('\n');
@@ -31,12 +37,13 @@ beforeEach(async () => {
   root = await mkdtemp(join(tmpdir(), 'kemari-tie-'));
   corosync.cmap = new Map([[STATUS, 'joined']]);
   corosync.quorate = [1, PEER];
+  corosync.preferred = ['n1'];
 });
 afterEach(() => rm(root, { recursive: true }));
 
 async function supervisorOf(resource: string, isWanted: boolean): Promise<TieBreak> {
   await mkdir(join(root, resource), { recursive: true });
-  const tie = new TieBreak(join(root, resource), pino({ enabled: false }));
+  const tie = new TieBreak(join(root, resource), 'n1', pino({ enabled: false }));
   await want(tie, isWanted);
   return tie;
 }
@@ -63,6 +70,15 @@ test('a late preference wins only after the node has the vote without the peer',
     wins.push(await tie.winsAgainst(PEER));
   }
   expect(wins).toEqual([false, false, true]);
+});
+
+test('a preference that the peer has too wins only after the node has the vote', async () => {
+  corosync.preferred = ['n1', 'n2'];
+  const tie = await supervisorOf('vm1', true);
+  expect(await tie.winsAgainst(PEER)).toBe(false);
+  corosync.cmap.set(STATUS, 'left');
+  [corosync.preferred, corosync.quorate] = [['n1'], [1]];
+  expect(await tie.winsAgainst(PEER)).toBe(true);
 });
 
 test('the heuristic stays until the last VM withdraws', async () => {
