@@ -15,6 +15,16 @@ const SINGLE_LINK = `  interface {
     knet_pong_count: 2
   }`;
 
+/**
+ * Corosync passes its token without a pause while it waits for the vote of a quorum device. All test nodes share the CPUs,
+ * so more than two real-time instances would keep corosync-qdevice from ever casting that vote.
+ */
+const NO_REAL_TIME = `system {
+  sched_rr: no
+  priority: max
+}
+`;
+
 const timers = (settings: LabSettings) => `  token: ${settings.token_ms}
   token_coefficient: ${settings.token_coefficient_ms}
   consensus: ${settings.consensus_ms}
@@ -54,7 +64,7 @@ quorum {
   provider: corosync_votequorum
 ${settings.qdevice ? device(settings) : `  two_node: ${members.length === 2 ? 1 : 0}`}
 }
-logging {
+${settings.qdevice && settings.nodes > 2 ? NO_REAL_TIME : ''}logging {
   to_stderr: no
   to_syslog: no
   to_logfile: yes

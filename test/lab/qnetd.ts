@@ -20,7 +20,9 @@ export class Qnetd {
   async start(voters: readonly Place[] = []): Promise<void> {
     const files = `lock_file=${this.#pidFile},local_socket_file=${join(this.#run, 'qnetd.sock')}`;
     const server = ['corosync-qnetd', '-f', '-d', '-s', 'off', '-l', QNETD_ADDRESS, '-S', files];
-    const detach = 'setsid "$@" </dev/null >>"$0" 2>&1 &';
+    // corosync-qnetd 3.0.3 can crash while its clients reconnect. Its systemd unit restarts it after a signal.
+    const restart = 'while "$@"; (($? > 128)); do sleep 0.1; done';
+    const detach = `setsid bash -c '${restart}' qnetd "$@" </dev/null >>"$0" 2>&1 &`;
     await this.#hub.run(['bash', '-c', detach, join(this.#run, 'qnetd.log'), ...server]);
     for (const node of voters) await waitFor(`the vote for ${node.name}`, () => hasVote(node), WAIT);
   }

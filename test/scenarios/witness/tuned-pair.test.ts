@@ -14,6 +14,9 @@ const WAIT = { timeout_ms: 60_000, interval_ms: 500 };
 let site: Site;
 beforeAll(async () => {
   site = await Site.up(PAIR.topology, 'tuned');
+  // A busy DC starts this resource first after the loss of n2. The promote then comes before the fence action.
+  await site.run('pcs', 'resource', 'create', 'bystander', 'ocf:pacemaker:Dummy', 'meta', 'requires=quorum');
+  await site.run('pcs', 'constraint', 'location', 'bystander', 'prefers', 'n2=100');
   await site.ready();
 });
 useProtectedGuest(() => site.guest);
@@ -41,6 +44,8 @@ test('the quorum device prefers the node of an unprotected guest to a lower node
 test.for<Condition>([{ kind: 'the fence device fails at first' }, { kind: 'the DC is busy' }])(
   'a promotion without a grant lets Pacemaker fence and recover other resources if $kind',
   async (condition) => {
+    const postponed = async () => (await site.guest.supervisorLogs()).split('promotion postponed').length;
+    const before = await postponed();
     const scenario: Scenario = {
       ...PAIR,
       conditions: [{ kind: 'other resources have constraints' }, { kind: 'the witness is down' }, condition],
@@ -52,5 +57,6 @@ test.for<Condition>([{ kind: 'the fence device fails at first' }, { kind: 'the D
       await traffic.answered(3);
     });
     expect([outcome.lost, outcome.fenced]).toEqual([undefined, ['n2']]);
+    expect(await postponed()).toBe(before + 1);
   },
 );
