@@ -4,32 +4,18 @@ import { DOMParser } from '@xmldom/xmldom';
 import * as v from 'valibot';
 import { describe, expect, test } from 'vitest';
 import manifest from '../package.json' with { type: 'json' };
-import { diskCheckAttribute } from '../src/actions/offline/check-disks.js';
 import { commands } from '../src/cli/commands.js';
 import { pathsOf, type ResourcePaths } from '../src/common/paths.js';
-import { outdatedAttribute, requestAttribute } from '../src/fencing/outdate-token.js';
-import {
-  lastFailureAttribute,
-  protectionAttribute,
-  statusAttribute,
-} from '../src/pacemaker/cluster-status.js';
 import { exitCodeOf } from '../src/pacemaker/exit-codes.js';
-import { constraintId, generationAttribute } from '../src/pacemaker/fencing-constraint.js';
+import { constraintId } from '../src/pacemaker/fencing-constraint.js';
 import { metadataXml } from '../src/pacemaker/metadata.js';
 import { SYNC_ADDRESS_ATTRIBUTE } from '../src/pacemaker/sync-address.js';
 import { PORT_RESERVATION } from '../src/pacemaker/sync-ports.js';
-import { inconsistencyAttribute, nodeStateAttribute, scoreAttribute } from '../src/state/attribute.js';
 import { readChangedMedia } from '../src/state/changed-media.js';
 import { DurableStore } from '../src/state/durable-state.js';
 import { readForcedBoot } from '../src/state/forced-boot.js';
 import { readSettingsRecord } from '../src/state/settings-record.js';
-import {
-  adviceAttribute,
-  candidateAttribute,
-  forcedBootAttribute,
-} from '../src/supervisor/boot/attributes.js';
-import { thawAttribute } from '../src/supervisor/freeze/thaw-reminder.js';
-import { endpointAttribute, settingsAttribute } from '../src/supervisor/settings/peer-settings.js';
+import { attributeName, NODE_ATTRIBUTES, type AttributeKey } from '../src/common/node-attributes.js';
 import { RELEASES, lostFields, released, releasedPath } from './fixtures/released.js';
 
 const readState = (paths: ResourcePaths) => new DurableStore(paths).load();
@@ -120,25 +106,29 @@ test('each kind of error keeps its exit code', () => {
 
 test('the node attributes and the fencing constraint keep their names', () => {
   const names = {
-    'kemari-vm1': statusAttribute,
-    'kemari-vm1-disk': nodeStateAttribute,
-    'kemari-advice-vm1': (resource: string) => adviceAttribute.name(resource),
-    'kemari-ask-vm1': requestAttribute,
-    'kemari-candidate-vm1': (resource: string) => candidateAttribute.name(resource),
-    'kemari-check-vm1': diskCheckAttribute,
-    'kemari-claim-vm1': constraintId,
-    'kemari-endpoint-vm1': endpointAttribute,
-    'kemari-failure-vm1': lastFailureAttribute,
-    'kemari-forced-vm1': (resource: string) => forcedBootAttribute.name(resource),
-    'kemari-generation-vm1': generationAttribute,
-    'kemari-inconsistent-vm1': inconsistencyAttribute,
-    'kemari-outdated-vm1': outdatedAttribute,
-    'kemari-protection-vm1': protectionAttribute,
-    'kemari-settings-vm1': settingsAttribute,
-    'kemari-thaw-vm1': thawAttribute,
-    'master-vm1': scoreAttribute,
+    status: 'kemari-vm1',
+    node_state: 'kemari-vm1-disk',
+    advice: 'kemari-advice-vm1',
+    outdate_request: 'kemari-ask-vm1',
+    candidate: 'kemari-candidate-vm1',
+    disk_check: 'kemari-check-vm1',
+    endpoint: 'kemari-endpoint-vm1',
+    last_failure: 'kemari-failure-vm1',
+    forced_boot: 'kemari-forced-vm1',
+    generation: 'kemari-generation-vm1',
+    inconsistency: 'kemari-inconsistent-vm1',
+    network: 'kemari-network-vm1',
+    outdated: 'kemari-outdated-vm1',
+    protection: 'kemari-protection-vm1',
+    replaced: 'kemari-replaced-vm1',
+    settings: 'kemari-settings-vm1',
+    thaw: 'kemari-thaw-vm1',
+    witness: 'kemari-witness-vm1',
+    score: 'master-vm1',
   };
-  expect(Object.values(names).map((nameOf) => nameOf('vm1'))).toEqual(Object.keys(names));
+  const keys = Object.keys(NODE_ATTRIBUTES) as AttributeKey[];
+  expect(Object.fromEntries(keys.map((key) => [key, attributeName(key, 'vm1')]))).toEqual(names);
+  expect(constraintId('vm1')).toBe('kemari-claim-vm1');
   expect([SYNC_ADDRESS_ATTRIBUTE, PORT_RESERVATION]).toEqual(['kemari-sync-address', 'kemari-sync-port']);
 });
 

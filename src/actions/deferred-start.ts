@@ -5,6 +5,7 @@
 import { existsSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { attributeName } from '../common/node-attributes.js';
 import { monotonic } from '../common/clock.js';
 import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
@@ -14,7 +15,7 @@ import type { Element } from '../common/xml.js';
 import { isRunByPacemaker, metaAttribute } from '../pacemaker/environment.js';
 import { nodeAwaitingPromotion } from '../pacemaker/pending-failover.js';
 import { queryAttributes } from '../pacemaker/tools.js';
-import { nodeStateAttribute, parseNodeState } from '../state/attribute.js';
+import { parseNodeState } from '../state/attribute.js';
 import { findBackground, spawnBackground } from './background-process.js';
 import { contextOf } from './context.js';
 
@@ -35,7 +36,7 @@ export async function awaitPromotion({ resource }: ResourcePaths, env: Environme
   if (env['OCF_RESKEY_witness']) await sleep(limits.cib_hold_promotion_ms);
   while (monotonic() < deadline) {
     await sleep(limits.deferred_start_poll_ms);
-    const states = await queryAttributes(nodeStateAttribute(resource));
+    const states = await queryAttributes(attributeName('node_state', resource));
     if (![...states.values()].some((text) => parseNodeState(text)?.role === 'replica')) return;
   }
 }

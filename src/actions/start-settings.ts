@@ -6,6 +6,7 @@
 import { once } from 'node:events';
 import { access } from 'node:fs/promises';
 import { createServer } from 'node:net';
+import { attributeName } from '../common/node-attributes.js';
 import { bounded } from '../common/bounded.js';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
@@ -28,7 +29,7 @@ import {
 import type { ParameterName, ParameterValues } from '../pacemaker/parameters.js';
 import { vmResources } from '../pacemaker/resources.js';
 import { queryAttributes } from '../pacemaker/tools.js';
-import { nodeStateAttribute, parseNodeState } from '../state/attribute.js';
+import { parseNodeState } from '../state/attribute.js';
 import { readSettingsRecord, type SettingsRecord } from '../state/settings-record.js';
 import { ADDRESS_NAMES } from '../supervisor/settings/apply-settings.js';
 import { guestInstance, queryInstances } from '../supervisor/settings/peer-settings.js';
@@ -127,7 +128,7 @@ export async function peersAtStart(
   me: string,
   { peers }: SyncEndpoints,
 ): Promise<string[]> {
-  const states = [...(await queryAttributes(nodeStateAttribute(resource)))];
+  const states = [...(await queryAttributes(attributeName('node_state', resource)))];
   const former = states.filter(([node, text]) => node !== me && (parseNodeState(text)?.generation ?? 0) > 0);
   return [...new Set([...peers.map(({ node }) => node), ...former.map(([node]) => node)])];
 }

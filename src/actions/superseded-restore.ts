@@ -1,12 +1,8 @@
 // Lets a node start again after its interrupted restore has been replaced by newer data on another node.
+import { attributeName } from '../common/node-attributes.js';
 import type { ResourcePaths } from '../common/paths.js';
 import { deletePrivateAttribute, queryAttributes } from '../pacemaker/tools.js';
-import {
-  inconsistencyAttribute,
-  nodeStateAttribute,
-  parseNodeState,
-  type NodeStates,
-} from '../state/attribute.js';
+import { parseNodeState, type NodeStates } from '../state/attribute.js';
 import { BITMAP_SUFFIX, disksWithFile, markInvalidated } from '../state/bitmap-file.js';
 import { DurableStore } from '../state/durable-state.js';
 import { PERMIT_SUFFIX } from '../state/overwrite-permit.js';
@@ -47,8 +43,10 @@ export async function dropSupersededRestore(paths: ResourcePaths, me: string): P
   const store = new DurableStore(paths);
   const durable = await store.load();
   // A restoring node publishes its inconsistency before its state, so read them in the opposite order.
-  const states = [...(await queryAttributes(nodeStateAttribute(paths.resource)))];
-  const inconsistent = new Set((await queryAttributes(inconsistencyAttribute(paths.resource))).keys());
+  const states = [...(await queryAttributes(attributeName('node_state', paths.resource)))];
+  const inconsistent = new Set(
+    (await queryAttributes(attributeName('inconsistency', paths.resource))).keys(),
+  );
   const peers = new Map(
     states.filter(([node]) => node !== me).map(([node, text]) => [node, parseNodeState(text)]),
   );
@@ -59,5 +57,5 @@ export async function dropSupersededRestore(paths: ResourcePaths, me: string): P
   if (durable) await store.write({ ...durable, generation: 0, owner, sync: 'none' });
   await clearRestoreMarker(paths);
   // The supervisor maintains the attribute only for replicated disks.
-  if (disks.length === 0) await deletePrivateAttribute(inconsistencyAttribute(paths.resource), me);
+  if (disks.length === 0) await deletePrivateAttribute(attributeName('inconsistency', paths.resource), me);
 }

@@ -1,13 +1,13 @@
 // Each node publishes a private node attribute from which the other nodes choose a matching port and Corosync link.
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as v from 'valibot';
+import { attributeName } from '../common/node-attributes.js';
 import { monotonic } from '../common/clock.js';
 import { limits } from '../common/limits.js';
 import { listeningPorts } from '../host/listening-ports.js';
 import { FIRST_SYNC_PORT, LAST_SYNC_PORT } from '../pacemaker/parameters.js';
 import { queryAttributes, setPrivateAttribute } from '../pacemaker/tools.js';
-import { nodeStateAttribute, parseNodeState } from '../state/attribute.js';
-import { endpointAttribute } from '../supervisor/settings/peer-settings.js';
+import { parseNodeState } from '../state/attribute.js';
 
 const portNumber = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(65_535));
 const syncReport = v.object({
@@ -21,12 +21,14 @@ type SyncReport = v.InferOutput<typeof syncReport>;
 
 /** Reports are advisory, so a failed write does not fail the action. */
 export async function publishReport(resource: string, node: string, report: SyncReport): Promise<void> {
-  await setPrivateAttribute(endpointAttribute(resource), node, JSON.stringify(report)).catch(() => undefined);
+  await setPrivateAttribute(attributeName('endpoint', resource), node, JSON.stringify(report)).catch(
+    () => undefined,
+  );
 }
 
 async function readReports(resource: string): Promise<ReadonlyMap<string, SyncReport>> {
   const reports = new Map<string, SyncReport>();
-  for (const [node, text] of await queryAttributes(endpointAttribute(resource))) {
+  for (const [node, text] of await queryAttributes(attributeName('endpoint', resource))) {
     const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), syncReport), text);
     if (parsed.success) reports.set(node, parsed.output);
   }
@@ -38,7 +40,7 @@ export async function runningInstanceReport(
   resource: string,
   exceptNode?: string,
 ): Promise<SyncReport | undefined> {
-  const running = [...(await queryAttributes(nodeStateAttribute(resource)))].filter(
+  const running = [...(await queryAttributes(attributeName('node_state', resource)))].filter(
     ([peer, state]) => peer !== exceptNode && (parseNodeState(state)?.role ?? 'stopped') !== 'stopped',
   );
   if (running.length === 0) return undefined;

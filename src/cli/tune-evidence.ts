@@ -1,6 +1,7 @@
 // Reads what `kemari tune` and the gap finding of `kemari doctor` need.
 import { access, open } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';
+import { attributeName } from '../common/node-attributes.js';
 import { bounded } from '../common/bounded.js';
 import { messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
@@ -16,7 +17,7 @@ import { readParameters } from '../pacemaker/parameters.js';
 import { quorumVotes } from '../pacemaker/quorum-votes.js';
 import { pairsOf } from '../pacemaker/resources.js';
 import { corosyncMap, fencingHistory, queryAttributes } from '../pacemaker/tools.js';
-import { parseWitnessReport, witnessAttribute } from '../state/witness-attribute.js';
+import { parseWitnessReport } from '../state/witness-attribute.js';
 import type { GapEvidence, TuneEvidence, VmEvidence, WitnessSearch } from '../tune/evidence.js';
 import { fenceTimeOf } from '../tune/fence-time.js';
 import { WitnessClient } from '../witness/client.js';
@@ -81,7 +82,7 @@ async function readEnd(path: string): Promise<string> {
 
 async function inspectVm(cib: Element, vm: VmSettings): Promise<VmEvidence> {
   const has_witness = /[^\s;,]/.test(vm.environment['OCF_RESKEY_witness'] ?? '');
-  const values = has_witness ? [...(await queryAttributes(witnessAttribute(vm.id))).values()] : [];
+  const values = has_witness ? [...(await queryAttributes(attributeName('witness', vm.id))).values()] : [];
   const reports = values.flatMap((text) => parseWitnessReport(text) ?? []);
   return {
     ...{ id: vm.id, has_witness, waits: fencingWaitsOf(cib, vm.resource) },

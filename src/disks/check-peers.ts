@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CHECK_REQUESTED, diskCheckAttribute, type DiskCheck } from '../actions/offline/check-disks.js';
+import { attributeName } from '../common/node-attributes.js';
+import { CHECK_REQUESTED, type DiskCheck } from '../actions/offline/check-disks.js';
 import { monotonic } from '../common/clock.js';
 import { limits } from '../common/limits.js';
 import { deletePrivateAttribute, queryAttribute, setPrivateAttribute, tool } from '../pacemaker/tools.js';
@@ -13,7 +14,7 @@ const ANSWER_MS = 60_000;
  * @returns undefined if the node does not answer, as with release 0.2.0
  */
 export async function checkPeerDisks(resource: string, peer: string): Promise<DiskCheck | undefined> {
-  const attribute = diskCheckAttribute(resource);
+  const attribute = attributeName('disk_check', resource);
   await setPrivateAttribute(attribute, peer, CHECK_REQUESTED);
   try {
     const refresh = ['--refresh', '--resource', resource, '--node', peer];

@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs';
 import { mkdir, rename, rm } from 'node:fs/promises';
+import { attributeName } from '../common/node-attributes.js';
 import type { DiskCheck } from '../actions/offline/check-disks.js';
 import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
@@ -8,7 +9,6 @@ import { inspectDiskReplicas } from '../config/replicated-disks.js';
 import { clusterView } from '../pacemaker/dc-query.js';
 import { setPrivateAttribute } from '../pacemaker/tools.js';
 import { removeConstraint } from '../pacemaker/update-constraint.js';
-import { inconsistencyAttribute } from '../state/attribute.js';
 import { bitmapPath, markInvalidated } from '../state/bitmap-file.js';
 import { DurableStore, initialState } from '../state/durable-state.js';
 import { permitOverwrite, refusedDisks } from '../state/overwrite-permit.js';
@@ -94,7 +94,7 @@ function sourceOf(evidence: InvalidateEvidence): string | null {
 async function confirmSource(vm: ConfiguredVm, evidence: InvalidateEvidence): Promise<string | null> {
   const { resource } = vm.paths;
   // If the operator runs the command on both nodes at once, at least one of them sees the other's attribute.
-  await setPrivateAttribute(inconsistencyAttribute(resource), vm.node, 'true');
+  await setPrivateAttribute(attributeName('inconsistency', resource), vm.node, 'true');
   try {
     const checks = new Map<string, DiskCheck | undefined>();
     for (;;) {

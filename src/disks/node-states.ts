@@ -1,4 +1,5 @@
 // Reads and publishes the nodes' persistent states for the disk commands.
+import { attributeName } from '../common/node-attributes.js';
 import { findBackground } from '../actions/background-process.js';
 import { wasStarted } from '../actions/context.js';
 import { publishStoppedState } from '../actions/offline/publish-state.js';
@@ -8,25 +9,20 @@ import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { nodesOf } from '../config/sync-addresses.js';
 import { queryAttributes } from '../pacemaker/tools.js';
-import {
-  inconsistencyAttribute,
-  nodeStateAttribute,
-  parseNodeState,
-  type NodeStates,
-} from '../state/attribute.js';
+import { parseNodeState, type NodeStates } from '../state/attribute.js';
 import { DurableStore } from '../state/durable-state.js';
 import type { ConfiguredVm } from './configured-vm.js';
 
 /** The published state of each other node that has a sync address. */
 export async function peerStates({ paths, node, values }: ConfiguredVm): Promise<NodeStates> {
   const peers = (await nodesOf(values)).filter((name) => name !== node);
-  const published = await queryAttributes(nodeStateAttribute(paths.resource));
+  const published = await queryAttributes(attributeName('node_state', paths.resource));
   return new Map(peers.map((peer) => [peer, parseNodeState(published.get(peer))]));
 }
 
 /** The nodes that have an inconsistent disk replica. */
 export async function inconsistentNodes({ paths }: ConfiguredVm): Promise<ReadonlySet<string>> {
-  return new Set((await queryAttributes(inconsistencyAttribute(paths.resource))).keys());
+  return new Set((await queryAttributes(attributeName('inconsistency', paths.resource))).keys());
 }
 
 /** Whether any process of the resource may run on this node. */

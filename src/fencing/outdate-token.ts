@@ -9,16 +9,6 @@ export interface OutdateToken {
   readonly engine_id: string;
 }
 
-/** The primary's outdate request. */
-export function requestAttribute(resource: string): string {
-  return `kemari-ask-${resource}`;
-}
-
-/** The secondary's acknowledgement, set after it has updated state.json. */
-export function outdatedAttribute(resource: string): string {
-  return `kemari-outdated-${resource}`;
-}
-
 export function formatToken({ through, engine_id }: OutdateToken): string {
   return `${through}:${engine_id}`;
 }

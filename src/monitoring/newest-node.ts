@@ -1,11 +1,7 @@
 // Names the node that has the current disks of a stopped VM. A protected guest changes its node before it shuts down.
+import { attributeName } from '../common/node-attributes.js';
 import { queryAttributes } from '../pacemaker/tools.js';
-import {
-  inconsistencyAttribute,
-  nodeStateAttribute,
-  parseNodeState,
-  type NodeStates,
-} from '../state/attribute.js';
+import { parseNodeState, type NodeStates } from '../state/attribute.js';
 import type { Verdict, VmEvidence } from './assess.js';
 
 /** @returns undefined unless the states of all nodes prove the answer. Pure. */
@@ -28,8 +24,8 @@ export async function withNewestNode<Result extends Verdict>(
 ): Promise<Result> {
   if (verdict.state !== 'stopped' || typeof cluster === 'string') return verdict;
   const [published, inconsistent] = await Promise.all([
-    queryAttributes(nodeStateAttribute(resource)),
-    queryAttributes(inconsistencyAttribute(resource)),
+    queryAttributes(attributeName('node_state', resource)),
+    queryAttributes(attributeName('inconsistency', resource)),
   ]);
   const states = new Map(cluster.nodes.map(({ name }) => [name, parseNodeState(published.get(name))]));
   const node = newestNode(states);

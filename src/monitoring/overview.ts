@@ -1,14 +1,9 @@
 // Collects the state of every VM on every node. The other nodes are read from their node attributes.
+import { attributeName } from '../common/node-attributes.js';
 import { messageOf } from '../common/error.js';
 import type { Environment } from '../common/paths.js';
 import type { Element } from '../common/xml.js';
-import {
-  lastFailureAttribute,
-  protectionAttribute,
-  statusAttribute,
-  type ClusterStatus,
-  type NodeStatus,
-} from '../pacemaker/cluster-status.js';
+import type { ClusterStatus, NodeStatus } from '../pacemaker/cluster-status.js';
 import { cibConfiguration, clusterStatus, queryAttributes } from '../pacemaker/tools.js';
 import { guestStateOf } from '../supervisor/cluster/status-attribute.js';
 import { parseCondition } from '../supervisor/health/condition.js';
@@ -67,8 +62,8 @@ export async function readOverview(
     // The attribute manager has the current values. The CIB receives them seconds later.
     const [instance, statuses, conditions] = await Promise.all([
       readLocalInstance(resource, env),
-      queryAttributes(statusAttribute(resource)),
-      queryAttributes(protectionAttribute(resource)),
+      queryAttributes(attributeName('status', resource)),
+      queryAttributes(attributeName('protection', resource)),
     ]);
     const published = [...statuses].map(([node, status]) => ({
       node,
@@ -120,7 +115,7 @@ export function protectionOf(evidence: VmEvidence): Protection {
   const summaries = [...names].map((node): NodeSummary => {
     const status = instances.find((one) => one.node === node)?.status;
     const failure = attributes.find(
-      (one) => one.node === node && one.name === lastFailureAttribute(resource),
+      (one) => one.node === node && one.name === attributeName('last_failure', resource),
     );
     return {
       node,

@@ -1,9 +1,10 @@
 // Combines the witness reports of a VM's instances, and adds what Pacemaker's settings mean for a failover.
+import { attributeName } from '../common/node-attributes.js';
 import type { Element } from '../common/xml.js';
 import { fencingWaitsOf } from '../pacemaker/early-promotion.js';
 import { readResourceSettings } from '../pacemaker/resource-settings.js';
 import { queryAttributes } from '../pacemaker/tools.js';
-import { parseWitnessReport, witnessAttribute, type WitnessStatus } from '../state/witness-attribute.js';
+import { parseWitnessReport, type WitnessStatus } from '../state/witness-attribute.js';
 import type { LocalInstance } from './local-instance.js';
 import type { Protection } from './overview.js';
 
@@ -21,7 +22,7 @@ export async function readWitness(
   // All instances have the same parameters, so a running one saves the query.
   if ((phase === 'running' && !own) || protection.nodes.every(({ role }) => role === null)) return undefined;
   const reports = new Map<string, WitnessStatus | undefined>();
-  for (const [name, text] of await queryAttributes(witnessAttribute(resource)))
+  for (const [name, text] of await queryAttributes(attributeName('witness', resource)))
     reports.set(name, parseWitnessReport(text));
   if (node !== undefined && own) reports.set(node, own);
   const pair = witnessOf(protection, reports);

@@ -1,3 +1,4 @@
+import { attributeName } from '../common/node-attributes.js';
 import { descendants, type Element } from '../common/xml.js';
 import { exitCode } from './exit-codes.js';
 import { INFINITY } from './resource-settings.js';
@@ -68,28 +69,15 @@ export interface ClusterStatus {
   readonly bans: readonly Ban[];
 }
 
-/** The status attribute that `crm_mon -A` displays. */
-export function statusAttribute(resource: string): string {
-  return `kemari-${resource}`;
-}
-
-/** The attribute that says since when a guest is protected or unprotected, and why. */
-export function protectionAttribute(resource: string): string {
-  return `kemari-protection-${resource}`;
-}
-
-/** The attribute that gives the time and the cause of the last engine or QEMU failure. */
-export function lastFailureAttribute(resource: string): string {
-  return `kemari-failure-${resource}`;
-}
-
 /** The failed actions of a resource, with a line of text for each. A degraded result is not a failure. Pure. */
 export function failuresOf({ failures, attributes }: ClusterStatus, resource: string) {
   return failures.flatMap(({ operation, node, exit_code, exit_reason }) => {
     const [, id, action] = /^(.+?)(?::\d+)?_([a-z]+)_\d+$/.exec(operation) ?? [];
     if (id !== resource || exit_code === exitCode.degraded_promoted) return [];
     // `crm_resource --fail` takes no reason. Pacemaker records it as a "Simulated failure" of asyncmon.
-    const cause = attributes.find((one) => one.node === node && one.name === lastFailureAttribute(resource));
+    const cause = attributes.find(
+      (one) => one.node === node && one.name === attributeName('last_failure', resource),
+    );
     const reason = action === 'asyncmon' && cause ? cause.value : exit_reason;
     return [{ node, summary: `${operation} failed on ${node}${reason === '' ? '' : `: ${reason}`}` }];
   });

@@ -1,3 +1,4 @@
+import { attributeName } from '../common/node-attributes.js';
 import { descendants, type Element } from '../common/xml.js';
 
 /**
@@ -26,11 +27,6 @@ export function constraintId(resource: string): string {
   return `kemari-claim-${resource}`;
 }
 
-/** The node attribute that holds the generation from which the node would resume. */
-export function generationAttribute(resource: string): string {
-  return `kemari-generation-${resource}`;
-}
-
 function ruleId(resource: string, { generation, engine_id }: FencingConstraint): string {
   return `${constraintId(resource)}-${generation}-${engine_id}`;
 }
@@ -38,7 +34,7 @@ function ruleId(resource: string, { generation, engine_id }: FencingConstraint):
 /** Formats the constraint as XML. `target` is the id of the clone. */
 export function formatConstraint(resource: string, target: string, constraint: FencingConstraint): string {
   const rule = ruleId(resource, constraint);
-  const attribute = generationAttribute(resource);
+  const attribute = attributeName('generation', resource);
   // Node names may contain XML metacharacters.
   return `<rsc_location id="${constraintId(resource)}" rsc="${escape(target)}">
   <rule id="${rule}" role="Promoted" score="-INFINITY" boolean-op="and">

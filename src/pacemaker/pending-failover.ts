@@ -1,3 +1,4 @@
+import { attributeName } from '../common/node-attributes.js';
 import { descendants, type Element } from '../common/xml.js';
 import { viewCluster } from './cluster-view.js';
 import { constraintId } from './fencing-constraint.js';
@@ -23,7 +24,7 @@ function scoreOf(cib: Element, resource: string, node: string): number {
   const pair = descendants(cib, 'node_state')
     .filter(({ attributes }) => attributes.get('uname') === node)
     .flatMap((state) => descendants(state, 'nvpair'))
-    .find(({ attributes }) => attributes.get('name') === `master-${resource}`);
+    .find(({ attributes }) => attributes.get('name') === attributeName('score', resource));
   return Number(pair?.attributes.get('value'));
 }
 

@@ -18,25 +18,6 @@ export interface NodeState extends StoreSummaries {
   readonly role: 'primary' | 'replica' | 'secondary' | 'stopped';
 }
 
-export function nodeStateAttribute(resource: string): string {
-  return `kemari-${resource}-disk`;
-}
-
-/** A private attribute that exists while a disk replica of the node is inconsistent. */
-export function inconsistencyAttribute(resource: string): string {
-  return `kemari-inconsistent-${resource}`;
-}
-
-/** A private attribute with the state of each guest interface on the node. */
-export function networkAttribute(resource: string): string {
-  return `kemari-network-${resource}`;
-}
-
-/** The name that Pacemaker's scheduler reads; crm_attribute --promotion writes the same. */
-export function scoreAttribute(resource: string): string {
-  return `master-${resource}`;
-}
-
 export function formatNodeState(
   { generation, owner, sync }: DurableState,
   role: NodeState['role'],

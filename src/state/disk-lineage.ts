@@ -31,8 +31,3 @@ export async function findReplacedDisk(paths: ResourcePaths): Promise<string | u
   const disks = await readLineages(paths).catch(() => []);
   return disks.find(({ recorded, present }) => recorded !== undefined && recorded !== present)?.disk;
 }
-
-/** A private attribute. An empty instance sets it while it has a replaced disk. */
-export function replacedAttribute(resource: string): string {
-  return `kemari-replaced-${resource}`;
-}

@@ -1,8 +1,6 @@
 // The private node attribute in which an instance reports on its witness. Its peer reads `arming`, and status reads the rest.
 import * as v from 'valibot';
 
-export const witnessAttribute = (resource: string): string => `kemari-witness-${resource}`;
-
 const witnessStatus = v.object({
   /** Either node can continue with the witness's grant. */
   armed: v.boolean(),

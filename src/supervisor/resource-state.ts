@@ -201,7 +201,7 @@ export class ResourceState {
     if (earlier) this.refreshSoon();
     else {
       await this.refresh();
-      await this.#parts.score.settle(limits.cluster_tool_ms);
+      await this.#parts.attributes.of.score.settle(limits.cluster_tool_ms);
     }
     this.#hasInitialScore = true;
   }
@@ -258,7 +258,11 @@ export class ResourceState {
       // Fencing must also proceed after a failed write.
       this.#onRefresh(engine);
     }
-    await this.bootWatch.apply(session, engine, offeredScore(this.#parts.score.wanted) !== null);
+    await this.bootWatch.apply(
+      session,
+      engine,
+      offeredScore(this.#parts.attributes.of.score.wanted) !== null,
+    );
     await this.local.record();
     const failoverNode = await diskFailoverTarget(this.#parts.launch, engine);
     if (failoverNode === undefined) return;
@@ -298,7 +302,7 @@ export class ResourceState {
   /** Publishes the score before an operation returns, because Pacemaker schedules by it. The wait is limited. */
   async publishScore(): Promise<void> {
     await this.refresh().catch(() => undefined);
-    await this.#parts.score.settle(limits.cluster_tool_ms);
+    await this.#parts.attributes.of.score.settle(limits.cluster_tool_ms);
   }
 
   /**
@@ -338,7 +342,7 @@ export class ResourceState {
     if (this.#phase === 'stopping') return;
     this.#phase = 'lost';
     this.#failure = reason;
-    this.#parts.score.want(null);
+    this.#parts.attributes.of.score.want(null);
     this.publish();
     this.#parts.log.error({ code: reason.code }, `the engine is lost: ${reason.message}`);
     // The replica may now be the only copy.
@@ -364,7 +368,7 @@ export class ResourceState {
     this.local.notePromoted(false);
     await this.local.record();
     // If the score outlasts the demote, Pacemaker promotes this node again.
-    await this.#parts.score.settle(limits.cluster_tool_ms);
+    await this.#parts.attributes.of.score.settle(limits.cluster_tool_ms);
     this.#reportEngineFailure();
   }
 

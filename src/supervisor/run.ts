@@ -1,31 +1,14 @@
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pino } from 'pino';
-import { generationAttribute } from '../pacemaker/fencing-constraint.js';
-import {
-  deleteAttribute,
-  deletePrivateAttribute,
-  queryAttribute,
-  setAttribute,
-  setDampenedAttribute,
-  setPrivateAttribute,
-} from '../pacemaker/tools.js';
 import { messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { openLog } from '../common/open-log.js';
 import { libraryDir, pathsOf, type Environment } from '../common/paths.js';
-import { AttributeReconciler, AttributeVerifier } from './cluster/attribute-reconciler.js';
-import { lastFailureAttribute, protectionAttribute, statusAttribute } from '../pacemaker/cluster-status.js';
-import {
-  inconsistencyAttribute,
-  networkAttribute,
-  nodeStateAttribute,
-  scoreAttribute,
-} from '../state/attribute.js';
+import { OwnAttributes } from './cluster/own-attributes.js';
 import { DurableStore } from '../state/durable-state.js';
 import { readLaunch, readSpec } from '../state/launch.js';
 import { StateStore } from '../state/store.js';
-import { witnessAttribute } from '../state/witness-attribute.js';
 import { readProcessRecord } from '../state/process-record.js';
 import { hostSystemd, joinScope, setCpuWeight } from './process/scope.js';
 import { FileSystemFreeze } from './freeze/file-system-freeze.js';
@@ -57,49 +40,19 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
     { level: launch.log_level, base: { resource: launch.resource, pid: process.pid } },
     { write },
   );
-  const reconciler = (name: string, set: typeof setAttribute, remove = deleteAttribute) =>
-    new AttributeReconciler(
-      {
-        read: () => queryAttribute(name, launch.node),
-        set: (value) => set(name, launch.node, value),
-        remove: () => remove(name, launch.node),
-      },
-      (message) => {
-        log.warn({ attribute: name }, message);
-      },
-    );
-  const score = reconciler(scoreAttribute(launch.resource), setAttribute);
-  const disk = reconciler(nodeStateAttribute(launch.resource), setPrivateAttribute, deletePrivateAttribute);
-  const inconsistency = reconciler(
-    inconsistencyAttribute(launch.resource),
-    setPrivateAttribute,
-    deletePrivateAttribute,
-  );
-  const generation = reconciler(generationAttribute(launch.resource), setDampenedAttribute);
-  const shown = reconciler(statusAttribute(launch.resource), setDampenedAttribute);
-  const network = reconciler(networkAttribute(launch.resource), setPrivateAttribute, deletePrivateAttribute);
+  const attributes = new OwnAttributes(launch, log);
   const stateStore = new StateStore(paths, launch, new DurableStore(paths), log);
   const fileSystems = new FileSystemFreeze({
     socket: async () => (await readSpec(paths)).machine.guest_agent?.socket,
     reminder: thawAttributes(launch),
     log,
   });
-  const protection = reconciler(protectionAttribute(launch.resource), setDampenedAttribute);
-  const lastFailure = reconciler(lastFailureAttribute(launch.resource), setDampenedAttribute);
   const supervisor = new Supervisor({
     launch,
     paths,
     engine_executable: join(libraryDir(env), 'kemari-engine'),
     stateStore,
-    score,
-    disk,
-    inconsistency,
-    generation,
-    shown,
-    network,
-    protection,
-    lastFailure,
-    witness: reconciler(witnessAttribute(launch.resource), setPrivateAttribute, deletePrivateAttribute),
+    attributes,
     log,
   });
   process.on('warning', (warning) => {
@@ -151,8 +104,7 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
     fileSystems.tick(stateStore.durable?.role === 'primary');
     void syslog.flush();
   }, limits.tick_ms);
-  const round = new AttributeVerifier(score, disk, generation, shown, protection, network);
-  const verifier = setInterval(() => void round.next(), limits.verify_ms);
+  const verifier = setInterval(() => void attributes.verifyNext(), limits.verify_ms);
   await stopped;
   clearInterval(ticker);
   clearInterval(verifier);

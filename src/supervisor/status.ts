@@ -19,7 +19,7 @@ export interface StatusInputs {
 
 /** Builds the status reply for `kemari status` and monitor. `read-status.ts` parses it. */
 export function describe(
-  { launch, stateStore, score }: PublisherParts,
+  { launch, stateStore, attributes }: PublisherParts,
   { publisher, health, replica }: Pick<ResourceState, 'publisher' | 'health' | 'replica'>,
   { phase, engine, verdict, failure = stateStore.failure, condition, restart_due, witness }: StatusInputs,
 ): StatusReply {
@@ -39,7 +39,7 @@ export function describe(
     failure: failure ? { code: failure.code, message: failure.message } : null,
     condition: condition ?? null,
     ...health.view(engine),
-    promotion_score: offeredScore(score.wanted),
+    promotion_score: offeredScore(attributes.of.score.wanted),
     host_trouble: publisher.hostWarning,
     ...(engine?.state === 'in-sync' && { readiness: replica.readiness }),
     ...(replica.warning !== undefined && { replica_warning: replica.warning }),

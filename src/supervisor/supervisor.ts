@@ -8,7 +8,7 @@ import { decideMonitor, type MonitorVerdict } from './health/decide-monitor.js';
 import { Demoter } from './operations/demote.js';
 import { describe } from './status.js';
 import type { SessionOwner } from './process/engine-session.js';
-import { ConditionReporter, type ReporterParts } from './cluster/condition-reporter.js';
+import { ConditionReporter } from './cluster/condition-reporter.js';
 import { isSoleCopy } from './cluster/score-attribute.js';
 import { SchedulerGuard } from './cluster/scheduler-guard.js';
 import { FencingCoordinator } from './cluster/fencing-coordinator.js';
@@ -21,7 +21,6 @@ import { Promoter, type Promoted } from './operations/promote.js';
 import { ResourceState, type SupervisorParts } from './resource-state.js';
 import { SigtermWatch } from './operations/sigterm.js';
 import { Stopper } from './operations/stop.js';
-import type { ArmerParts } from './witness/armer.js';
 import { WitnessCoordinator } from './witness/witness-coordinator.js';
 
 /**
@@ -53,7 +52,7 @@ export class Supervisor {
     },
   };
 
-  constructor(parts: ArmerParts & ReporterParts) {
+  constructor(parts: SupervisorParts) {
     this.#parts = parts;
     this.#state = new ResourceState(parts, (engine) => {
       if (this.#coordinator.isNeeded(engine)) void this.#coordinator.watch();
@@ -149,9 +148,8 @@ export class Supervisor {
   /** Runs before a probe is answered. Restores attributes that a Pacemaker restart may have dropped. */
   async republish(): Promise<void> {
     this.#reporter.noteProbe();
-    this.#witness.armer.noteProbe();
     const isRunning = this.#verdict(this.#state.local.seen, undefined).code !== exitCode.not_running;
-    await Promise.all([this.#state.publisher.republish(), isRunning && this.#guard.prepareProbe()]);
+    await Promise.all([this.#parts.attributes.restore(), isRunning && this.#guard.prepareProbe()]);
   }
 
   /** Records the result of a guest health check: the failure reason, or null if it passed. */

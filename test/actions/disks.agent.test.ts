@@ -61,6 +61,18 @@ test.for([
   expect(await host.attribute('kemari-replaced-vm1')).toBe('vda');
 });
 
+test('a probe after a restart of Pacemaker reports an unfinished resync again', async () => {
+  const host = await Host.create({ status: { half_copies: true } });
+  await describeDisk(host, await image(host, 'vm1.img'));
+  const env = { OCF_RESKEY_disk_mode: 'replicated' };
+  expect(await host.run('start', env)).toMatchObject({ code: 0 });
+  await expect.poll(() => host.attribute('kemari-inconsistent-vm1')).toBe('true');
+  await host.forgetAttributes();
+  await host.run('monitor', env);
+  // Without it, `kemari invalidate --force` on the peer would take this copy for an intact one.
+  await expect.poll(() => host.attribute('kemari-inconsistent-vm1'), { timeout: 10_000 }).toBe('true');
+});
+
 test('an unusable disk is reported with its name, path and remedy', async () => {
   const host = await Host.create();
   const empty = join(host.folder, 'empty.img');

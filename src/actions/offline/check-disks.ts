@@ -1,4 +1,5 @@
 // Tells another node whether the replicated disks of this stopped node still have their data.
+import { attributeName } from '../../common/node-attributes.js';
 import type { Environment, ResourcePaths } from '../../common/paths.js';
 import { readVm } from '../../config/read-config.js';
 import { inspectDiskReplicas, replicatedDisks } from '../../config/replicated-disks.js';
@@ -12,15 +13,10 @@ export type DiskCheck = 'present' | 'missing';
 
 export const CHECK_REQUESTED = 'requested';
 
-/** A private attribute. `kemari invalidate` sets it to `requested`, and the node's next probe sets the result. */
-export function diskCheckAttribute(resource: string): string {
-  return `kemari-check-${resource}`;
-}
-
 /** Never throws. Reads the disks only on request, because they may hang. */
 export async function answerDiskCheck(paths: ResourcePaths, env: Environment): Promise<void> {
   try {
-    const [attribute, node] = [diskCheckAttribute(paths.resource), await nodeOf(env)];
+    const [attribute, node] = [attributeName('disk_check', paths.resource), await nodeOf(env)];
     if ((await queryAttribute(attribute, node)) !== CHECK_REQUESTED) return;
     await setPrivateAttribute(attribute, node, await checkDisks(paths, env).catch(() => 'missing'));
   } catch {

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { attributeName } from '../../common/node-attributes.js';
 import { monotonic } from '../../common/clock.js';
 import { readParameters } from '../../pacemaker/parameters.js';
 import {
@@ -23,14 +24,7 @@ import { summarizeStore } from '../../config/store-file.js';
 import { readVm } from '../../config/read-config.js';
 import { BANNED } from '../../supervisor/cluster/score-attribute.js';
 import { decideScore } from '../../fencing/promotion/score.js';
-import {
-  inconsistencyAttribute,
-  nodeStateAttribute,
-  formatNodeState,
-  parseNodeState,
-  scoreAttribute,
-  type NodeState,
-} from '../../state/attribute.js';
+import { formatNodeState, parseNodeState, type NodeState } from '../../state/attribute.js';
 import { hasInconsistentDisk } from '../../state/bitmap-file.js';
 import { isRestoreIncomplete } from '../../state/restore-marker.js';
 import { initialState, type DurableState } from '../../state/durable-state.js';
@@ -74,7 +68,7 @@ async function publish(
   if (!(await isStopped())) return;
   // Withdraw the attribute if state.json is unreadable.
   if (durable === null) {
-    await deletePrivateAttribute(nodeStateAttribute(paths.resource), node);
+    await deletePrivateAttribute(attributeName('node_state', paths.resource), node);
     return;
   }
   // If the configuration or the disks are unavailable, assume that disk replicas hold data.
@@ -85,10 +79,10 @@ async function publish(
   if (when === 'probe') await publishDisks(paths, env, node, known);
   // This precedes the node state, so that `kemari invalidate` never sees the state without it.
   if (isRestoreIncomplete(paths) || (await hasInconsistentDisk(paths).catch(() => true)))
-    await setPrivateAttribute(inconsistencyAttribute(paths.resource), node, 'true');
-  else await deletePrivateAttribute(inconsistencyAttribute(paths.resource), node);
+    await setPrivateAttribute(attributeName('inconsistency', paths.resource), node, 'true');
+  else await deletePrivateAttribute(attributeName('inconsistency', paths.resource), node);
   await setPrivateAttribute(
-    nodeStateAttribute(paths.resource),
+    attributeName('node_state', paths.resource),
     node,
     formatNodeState(known, 'stopped', false, stores),
   );
@@ -101,7 +95,7 @@ async function publish(
   // Pacemaker plans a start and a promotion together, so the ban must exist before the next start.
   const isBanned = isNeeded !== true && (await runsElsewhere(paths.resource));
   if (!(await isStopped())) return;
-  const score = scoreAttribute(paths.resource);
+  const score = attributeName('score', paths.resource);
   if (isNeeded === true) await setAttribute(score, node, String(PLACEMENT_SCORE));
   else if (isBanned) await setAttribute(score, node, BANNED);
   else if (isNeeded === false) await deleteAttribute(score, node);
@@ -121,7 +115,7 @@ async function needsInstanceHere(
 }
 
 async function runsElsewhere(resource: string): Promise<boolean> {
-  const values = await queryAttributes(nodeStateAttribute(resource));
+  const values = await queryAttributes(attributeName('node_state', resource));
   return [...values.values()].some((value) => parseNodeState(value)?.role === 'primary');
 }
 
@@ -159,7 +153,7 @@ async function isWantedHere(
   const boot = { is_forced, is_uncompared: false, rivals: [], inconsistent: new Set<string>() };
   const deadline = monotonic() + limits.peer_states_ms;
   for (;;) {
-    const values = await queryAttributes(nodeStateAttribute(paths.resource));
+    const values = await queryAttributes(attributeName('node_state', paths.resource));
     const peer_disks = new Map(peers.map((peer) => [peer, parseNodeState(values.get(peer))]));
     const runs = [...peer_disks].find(([, disk]) => disk?.role === 'primary');
     if (runs) return isAwaited(me, durable, runs);

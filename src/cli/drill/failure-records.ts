@@ -1,8 +1,8 @@
 // Removes what a drill has added to Pacemaker's failure records, and keeps all other records.
 // The survivor's degraded monitor result belongs to its supervisor; see pacemaker/degraded-entries.ts.
+import { attributeName } from '../../common/node-attributes.js';
 import { limits } from '../../common/limits.js';
 import { descendants, type Element } from '../../common/xml.js';
-import { lastFailureAttribute } from '../../pacemaker/cluster-status.js';
 import { pairsOf } from '../../pacemaker/resources.js';
 import { cib, tool } from '../../pacemaker/tools.js';
 import type { CommandLine } from '../../tune/change.js';
@@ -69,5 +69,5 @@ export function cleanupCommands(
     // A cleanup would also erase the earlier failures of this operation.
     return [name, `last-failure-${resource}#${operation}`].map(restore);
   });
-  return commands.length > 0 ? [...commands, restore(lastFailureAttribute(resource))] : [];
+  return commands.length > 0 ? [...commands, restore(attributeName('last_failure', resource))] : [];
 }

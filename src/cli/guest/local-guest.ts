@@ -1,11 +1,12 @@
 // Finds the running guest for a command, or names the node that has it.
+import { attributeName } from '../../common/node-attributes.js';
 import { resourceOfArgument, wasStarted } from '../../actions/context.js';
 import { AgentError } from '../../common/error.js';
 import { pathsOf, type Environment, type ResourcePaths } from '../../common/paths.js';
 import { withEngine } from '../../engine/client.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { queryAttributes } from '../../pacemaker/tools.js';
-import { nodeStateAttribute, parseNodeState } from '../../state/attribute.js';
+import { parseNodeState } from '../../state/attribute.js';
 
 export interface LocalGuest {
   readonly paths: ResourcePaths;
@@ -46,7 +47,7 @@ export async function localPrimary(paths: ResourcePaths): Promise<EngineStatus |
 }
 
 async function primaryNode(resource: string): Promise<string | undefined> {
-  const states = await queryAttributes(nodeStateAttribute(resource));
+  const states = await queryAttributes(attributeName('node_state', resource));
   return [...states].find(([, state]) => parseNodeState(state)?.role === 'primary')?.[0];
 }
 

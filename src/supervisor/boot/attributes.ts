@@ -1,5 +1,6 @@
 // The private node attributes for a first start and a forced boot. Each holds JSON.
 import * as v from 'valibot';
+import { attributeName, type AttributeKey } from '../../common/node-attributes.js';
 import { candidate, type Candidate } from '../../config/candidate.js';
 import { deletePrivateAttribute, queryAttributes, setPrivateAttribute } from '../../pacemaker/tools.js';
 import { forcedBoot, type ForcedBoot } from '../../state/forced-boot.js';
@@ -9,22 +10,18 @@ const advice = v.object({ reason: v.string(), next_step: v.string() });
 export type Advice = v.InferOutput<typeof advice>;
 
 export class JsonAttribute<Value> {
-  readonly #prefix: string;
+  readonly #key: AttributeKey;
   readonly #schema: v.GenericSchema<unknown, Value>;
 
-  constructor(prefix: string, schema: v.GenericSchema<unknown, Value>) {
-    this.#prefix = prefix;
+  constructor(key: AttributeKey, schema: v.GenericSchema<unknown, Value>) {
+    this.#key = key;
     this.#schema = schema;
-  }
-
-  name(resource: string): string {
-    return `${this.#prefix}-${resource}`;
   }
 
   /** The valid values, by node. Empty if the query fails. */
   async query(resource: string): Promise<ReadonlyMap<string, Value>> {
     const found = new Map<string, Value>();
-    for (const [node, text] of await queryAttributes(this.name(resource))) {
+    for (const [node, text] of await queryAttributes(attributeName(this.#key, resource))) {
       const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), this.#schema), text);
       if (parsed.success) found.set(node, parsed.output);
     }
@@ -33,12 +30,12 @@ export class JsonAttribute<Value> {
 
   /** Undefined deletes the attribute. @throws AgentError if the update fails */
   async publish(resource: string, node: string, value: Value | undefined): Promise<void> {
-    if (value === undefined) await deletePrivateAttribute(this.name(resource), node);
-    else await setPrivateAttribute(this.name(resource), node, JSON.stringify(value));
+    if (value === undefined) await deletePrivateAttribute(attributeName(this.#key, resource), node);
+    else await setPrivateAttribute(attributeName(this.#key, resource), node, JSON.stringify(value));
   }
 }
 
 /** It remains after the first boot, so that a node that starts later can recognize an identical copy. */
-export const candidateAttribute = new JsonAttribute<Candidate>('kemari-candidate', candidate);
-export const forcedBootAttribute = new JsonAttribute<ForcedBoot>('kemari-forced', forcedBoot);
-export const adviceAttribute = new JsonAttribute<Advice>('kemari-advice', advice);
+export const candidateAttribute = new JsonAttribute<Candidate>('candidate', candidate);
+export const forcedBootAttribute = new JsonAttribute<ForcedBoot>('forced_boot', forcedBoot);
+export const adviceAttribute = new JsonAttribute<Advice>('advice', advice);

@@ -1,24 +1,20 @@
 import { basename } from 'node:path';
+import { attributeName } from '../../common/node-attributes.js';
 import { monotonic } from '../../common/clock.js';
 import type { GenerationRange } from '../../common/era.js';
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { Candidate } from '../../config/candidate.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
-import {
-  deletePrivateAttribute,
-  queryAttribute,
-  queryAttributes,
-  setPrivateAttribute,
-} from '../../pacemaker/tools.js';
-import { inconsistencyAttribute, type NodeStates } from '../../state/attribute.js';
-import { findReplacedDisk, recordLineages, replacedAttribute } from '../../state/disk-lineage.js';
+import { queryAttributes } from '../../pacemaker/tools.js';
+import type { NodeStates } from '../../state/attribute.js';
+import { findReplacedDisk, recordLineages } from '../../state/disk-lineage.js';
 import type { DurableState } from '../../state/durable-state.js';
 import { hasCandidate } from '../../state/durable-transition.js';
 import { isForced, readForcedBoot, writeForcedBoot, type ForcedBoot } from '../../state/forced-boot.js';
 import { permitConfiguredDisks, revokePermit } from '../../state/overwrite-permit.js';
 import { readSpec } from '../../state/launch.js';
-import { AttributeReconciler } from '../cluster/attribute-reconciler.js';
+import type { OwnAttributes } from '../cluster/own-attributes.js';
 import type { BootEvidence } from '../../fencing/promotion/evidence.js';
 import type { EngineSession } from '../process/engine-session.js';
 import type { LocalEngineParts } from '../process/local-engine.js';
@@ -45,7 +41,7 @@ export class BootWatch {
   readonly #parts: LocalEngineParts;
   readonly #local: LocalCandidate;
   readonly #order: BootOrder;
-  readonly #attributes: Readonly<Record<'candidate' | 'record' | 'advice' | 'replaced', AttributeReconciler>>;
+  readonly #attributes: OwnAttributes['of'];
   /** Null until forced-boot.json has been read. */
   #record: ForcedBoot | undefined | null = null;
   #peers: NodeStates = new Map();
@@ -59,28 +55,12 @@ export class BootWatch {
   #hasPermitted = false;
   #advice: { readonly text: string | null; readonly since: number } = { text: null, since: 0 };
 
-  constructor(parts: LocalEngineParts) {
-    const { launch, log, paths } = parts;
+  constructor(parts: LocalEngineParts & { readonly attributes: OwnAttributes }) {
+    const { log, paths } = parts;
     this.#parts = parts;
     this.#local = new LocalCandidate(paths, log);
     this.#order = new BootOrder(paths);
-    const reconciler = (name: string) =>
-      new AttributeReconciler(
-        {
-          read: () => queryAttribute(name, launch.node),
-          set: (value) => setPrivateAttribute(name, launch.node, value),
-          remove: () => deletePrivateAttribute(name, launch.node),
-        },
-        (message) => {
-          log.warn({ attribute: name }, message);
-        },
-      );
-    this.#attributes = {
-      candidate: reconciler(candidateAttribute.name(launch.resource)),
-      record: reconciler(forcedBootAttribute.name(launch.resource)),
-      advice: reconciler(adviceAttribute.name(launch.resource)),
-      replaced: reconciler(replacedAttribute(launch.resource)),
-    };
+    this.#attributes = parts.attributes.of;
   }
 
   /** The input to the cold-start decision, as of the last `query`. */
@@ -116,7 +96,7 @@ export class BootWatch {
     const [candidates, records, inconsistent] = await Promise.all([
       hasDisks ? candidateAttribute.query(resource) : none,
       mayHaveDiverged || (hasDisks && hasGuestRun) ? forcedBootAttribute.query(resource) : none,
-      mayBootElsewhere ? queryAttributes(inconsistencyAttribute(resource)) : none,
+      mayBootElsewhere ? queryAttributes(attributeName('inconsistency', resource)) : none,
     ]);
     if (this.#record === null) this.#setRecord(await readForcedBoot(paths));
     this.#obstacles = await this.#findObstacles(durable, peers);
@@ -140,8 +120,8 @@ export class BootWatch {
       !isHeld && launch.copies !== 'none' && generation > 0 ? await findReplacedDisk(paths) : undefined;
     this.#publishReplaced(replaced);
     if (isHeld) return {};
-    const names = replaced === undefined ? [] : [inconsistencyAttribute, replacedAttribute];
-    const marked = await Promise.all(names.map((name) => queryAttributes(name(launch.resource))));
+    const keys = replaced === undefined ? [] : (['inconsistency', 'replaced'] as const);
+    const marked = await Promise.all(keys.map((key) => queryAttributes(attributeName(key, launch.resource))));
     const unusable = new Set(marked.flatMap((values) => [...values.keys()]));
     return {
       replaced_disk: hasIntactPeer(peers, unusable) ? replaced : undefined,
@@ -173,7 +153,7 @@ export class BootWatch {
 
   #setRecord(record: ForcedBoot | undefined): void {
     this.#record = record;
-    if (record) this.#attributes.record.want(JSON.stringify(record));
+    if (record) this.#attributes.forced_boot.want(JSON.stringify(record));
   }
 
   /**
@@ -275,11 +255,6 @@ export class BootWatch {
     await stateStore.save({ generation: record.generation, owner: launch.node, sync: 'clean' });
     this.#setRecord(record);
     log.warn({ generation: record.generation }, 'kemari force-boot has chosen the disks of this node');
-  }
-
-  /** Restores attributes that a Pacemaker restart may have dropped. */
-  async verify(): Promise<void> {
-    await Promise.all(Object.values(this.#attributes).map((attribute) => attribute.verify()));
   }
 
   /** Withdraws the advice, and a permit that would not notice a later change of the disks. Never throws. */

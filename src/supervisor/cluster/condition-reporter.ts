@@ -18,17 +18,14 @@ import {
 import { RECOVERABLE_REASONS } from '../health/decide-monitor.js';
 import { canCheckGuest } from '../health/output-flow.js';
 import type { ResourceState } from '../resource-state.js';
-import type { AttributeReconciler } from './attribute-reconciler.js';
+import type { OwnAttributes } from './own-attributes.js';
 import { formatTimestamp } from './status-attribute.js';
 
 export interface ReporterParts {
   readonly launch: Launch;
   readonly paths: ResourcePaths;
   readonly stateStore: StateStore;
-  /** The attribute that gives the instance's condition, its start and its reason. */
-  readonly protection: AttributeReconciler;
-  /** The attribute that gives the cause of the last engine failure. It outlives the instance. */
-  readonly lastFailure: AttributeReconciler;
+  readonly attributes: OwnAttributes;
   readonly log: Logger;
 }
 
@@ -86,7 +83,7 @@ export class ConditionReporter {
         this.#state.isActive &&
         !this.#state.isCibHeld
       )
-        this.#parts.protection.want(formatCondition(current));
+        this.#parts.attributes.of.protection.want(formatCondition(current));
     }
     this.#logged = text;
     this.#logCrash(engine.totals?.crashes ?? 0);
@@ -104,31 +101,32 @@ export class ConditionReporter {
     this.#reportFailure();
     if (this.#state.phase === 'starting' || this.#state.isCibHeld) return;
     const { condition } = this;
-    this.#parts.protection.want(condition ? formatCondition(condition) : null);
+    this.#parts.attributes.of.protection.want(condition ? formatCondition(condition) : null);
     if (condition && condition.name !== 'unready') void this.#agent?.check(() => this.#canGuestReply());
     else this.#agent?.forget();
     this.#deleteDegradedEntries(condition?.name === 'protected');
   }
 
-  /** A probe follows `pcs resource cleanup`, which acknowledges the last failure, or a restart of Pacemaker. */
+  /** A probe follows `pcs resource cleanup`, which acknowledges the last failure. */
   noteProbe(): void {
-    if (this.#state.phase === 'running') this.#parts.lastFailure.want(null);
-    void this.#parts.protection.verify();
+    if (this.#state.phase === 'running') this.#parts.attributes.of.last_failure.want(null);
   }
 
   /** Deletes the protection attribute when the instance stops. Waits a limited time. */
   async withdraw(): Promise<void> {
-    const { protection, lastFailure } = this.#parts;
+    const { protection, last_failure } = this.#parts.attributes.of;
     this.#reportFailure();
     protection.want(null);
-    await Promise.all([protection, lastFailure].map((one) => one.settle(limits.cluster_tool_ms)));
+    await Promise.all([protection, last_failure].map((one) => one.settle(limits.cluster_tool_ms)));
   }
 
   #reportFailure(): void {
     const { phase, failure } = this.#state;
     if (phase !== 'lost' || !failure || this.#hasReportedFailure) return;
     this.#hasReportedFailure = true;
-    this.#parts.lastFailure.want(`${formatTimestamp(wallClock())}: ${attributeText(failure.message)}`);
+    this.#parts.attributes.of.last_failure.want(
+      `${formatTimestamp(wallClock())}: ${attributeText(failure.message)}`,
+    );
   }
 
   #canGuestReply(): boolean {

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Logger } from 'pino';
+import { attributeName } from '../../common/node-attributes.js';
 import { monotonic } from '../../common/clock.js';
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
@@ -25,7 +26,7 @@ import type { Evidence } from '../../fencing/evidence.js';
 import { explainDecision, explainEvidence, explainPromotion } from '../../fencing/explain.js';
 import { outcomeOf, expectedOutcome, type Outcome } from '../../fencing/outcome.js';
 import { isLost } from '../../fencing/proof.js';
-import { formatToken, outdatedAttribute } from '../../fencing/outdate-token.js';
+import { formatToken } from '../../fencing/outdate-token.js';
 import { placeConstraint, removeConstraint } from '../../pacemaker/update-constraint.js';
 import { mayContinueEarly } from '../../fencing/witness-rules.js';
 import { checkNodeResponds, clusterView } from '../../pacemaker/dc-query.js';
@@ -355,7 +356,7 @@ export class FencingCoordinator {
     if (last_copy) await checkNodeResponds(requester);
     const until = last_copy ? monotonic() + limits.liveness_valid_ms : Infinity;
     await this.#state.exclusively(() => this.#outdate(token.through, until));
-    await setPrivateAttribute(outdatedAttribute(resource), node, formatToken(token));
+    await setPrivateAttribute(attributeName('outdated', resource), node, formatToken(token));
   }
 
   /** An outdate notice needs no connection count: the engine received it and checks its validity itself. */

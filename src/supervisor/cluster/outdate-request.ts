@@ -1,6 +1,7 @@
 import type { Logger } from 'pino';
+import { attributeName } from '../../common/node-attributes.js';
 import { messageOf } from '../../common/error.js';
-import { requestAttribute, formatToken, type OutdateToken } from '../../fencing/outdate-token.js';
+import { formatToken, type OutdateToken } from '../../fencing/outdate-token.js';
 import { deletePrivateAttribute, setPrivateAttribute } from '../../pacemaker/tools.js';
 import type { Launch } from '../../state/launch.js';
 
@@ -13,7 +14,7 @@ export class OutdateRequest {
   #mayExist = true;
 
   constructor({ resource, node }: Launch, log: Logger) {
-    this.#attribute = requestAttribute(resource);
+    this.#attribute = attributeName('outdate_request', resource);
     this.#node = node;
     this.#log = log;
   }

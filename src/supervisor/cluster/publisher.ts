@@ -1,5 +1,5 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Logger } from 'pino';
+import { attributeName } from '../../common/node-attributes.js';
 import { wallClock } from '../../common/clock.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { isComplete } from '../../fencing/decide.js';
@@ -7,6 +7,7 @@ import { queryAttributes } from '../../pacemaker/tools.js';
 import { limits } from '../../common/limits.js';
 import type { BootWatch } from '../boot/boot-watch.js';
 import type { AttributeReconciler } from './attribute-reconciler.js';
+import type { OwnAttributes } from './own-attributes.js';
 import type { Phase } from '../health/decide-monitor.js';
 import type { ReplicaWatch } from '../health/replica-watch.js';
 import { currentStores } from '../../fencing/promotion/device-stores.js';
@@ -14,29 +15,14 @@ import { decideScore } from '../../fencing/promotion/score.js';
 import type { NetworkWatch } from '../network/network-watch.js';
 import { BANNED, scoreAttributeValue, type TopScoreNeed } from './score-attribute.js';
 import { statusAttributeValue, FrozenSince } from './status-attribute.js';
-import {
-  nodeStateAttribute,
-  formatNodeState,
-  parseNodeState,
-  type NodeState,
-  type NodeStates,
-} from '../../state/attribute.js';
+import { formatNodeState, parseNodeState, type NodeState, type NodeStates } from '../../state/attribute.js';
 import type { Launch } from '../../state/launch.js';
 import type { StateStore } from '../../state/store.js';
 
 export interface PublisherParts {
   readonly launch: Launch;
   readonly stateStore: StateStore;
-  readonly score: AttributeReconciler;
-  readonly disk: AttributeReconciler;
-  /** The attribute that marks an inconsistent disk replica. It remains after a stop. */
-  readonly inconsistency: AttributeReconciler;
-  /** The attribute that the fencing constraint's rule tests. */
-  readonly generation: AttributeReconciler;
-  /** The status attribute for `crm_mon -A`. */
-  readonly shown: AttributeReconciler;
-  /** The attribute with the state of the guest's interfaces. */
-  readonly network: AttributeReconciler;
+  readonly attributes: OwnAttributes;
   readonly log: Logger;
 }
 
@@ -116,7 +102,7 @@ export class Publisher {
   /** @returns whether the query worked, as shown by the presence of this node's own attribute */
   async queryPeerStates(): Promise<boolean> {
     const { resource, node: me, peers } = this.#parts.launch;
-    const attributes = await queryAttributes(nodeStateAttribute(resource));
+    const attributes = await queryAttributes(attributeName('node_state', resource));
     const states = new Map(peers.map((node) => [node, parseNodeState(attributes.get(node))]));
     await this.#bootWatch.query(states);
     this.#peerStates = states;
@@ -129,7 +115,8 @@ export class Publisher {
    * @param isCibHeld only the private attributes may change, and a score that keeps the only copy running or promotable
    */
   publish(phase: Phase, engine: EngineStatus | undefined, mayRun = false, isCibHeld = false): void {
-    const { launch, stateStore, score, disk, inconsistency, generation, shown, network } = this.#parts;
+    const { launch, stateStore, attributes } = this.#parts;
+    const { score, node_state, inconsistency, generation, status, network } = attributes.of;
     const { durable } = stateStore;
     if (!durable) return;
     const alive = phase === 'running' ? engine : undefined;
@@ -155,23 +142,14 @@ export class Publisher {
       score.want(scoreAttributeValue(wanted, alive?.state, this.#topScoreNeed !== 'none'));
     const role = mayRun ? 'primary' : roleOf(alive);
     if (alive && launch.copies !== 'none') inconsistency.want(alive.half_copies ? 'true' : null);
-    disk.want(formatNodeState(durable, role, blank_disks, stores));
+    node_state.want(formatNodeState(durable, role, blank_disks, stores));
     const { attribute: links } = this.#networkWatch;
     if (links !== undefined) network.want(links);
     if (isCibHeld) return;
     generation.want(alive && role !== 'secondary' ? String(alive.generation) : null);
     const { readiness } = this.#replica;
     const { since: frozen_since } = this.#frozen;
-    shown.want(statusAttributeValue({ phase, engine: alive, sync: durable.sync, readiness, frozen_since }));
-  }
-
-  /** Restores missing attributes, for example after a Pacemaker restart. Waits at most one tick. */
-  async republish(): Promise<void> {
-    const repeated = this.#reconcilers.map(async (reconciler) => {
-      await reconciler.verify();
-      await reconciler.settle(limits.tick_ms);
-    });
-    await Promise.race([Promise.all([...repeated, this.#bootWatch.verify()]), sleep(limits.tick_ms)]);
+    status.want(statusAttributeValue({ phase, engine: alive, sync: durable.sync, readiness, frozen_since }));
   }
 
   /** Deletes all attributes. state.json may still change, so the stop action publishes it afterwards. */
@@ -185,8 +163,14 @@ export class Publisher {
   }
 
   get #reconcilers(): readonly AttributeReconciler[] {
-    const { score, disk, generation, shown, network } = this.#parts;
-    return [score, disk, generation, shown, ...(this.#networkWatch.attribute === undefined ? [] : [network])];
+    const { score, node_state, generation, status, network } = this.#parts.attributes.of;
+    return [
+      score,
+      node_state,
+      generation,
+      status,
+      ...(this.#networkWatch.attribute === undefined ? [] : [network]),
+    ];
   }
 }
 

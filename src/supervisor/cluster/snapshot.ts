@@ -1,18 +1,13 @@
+import { attributeName } from '../../common/node-attributes.js';
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { Watch } from '../../fencing/decide-watch.js';
 import type { Evidence, PeerEvidence } from '../../fencing/evidence.js';
-import {
-  requestAttribute,
-  outdatedAttribute,
-  parseToken,
-  type OutdateToken,
-  type OutdateTokens,
-} from '../../fencing/outdate-token.js';
+import { parseToken, type OutdateToken, type OutdateTokens } from '../../fencing/outdate-token.js';
 import { clusterView } from '../../pacemaker/dc-query.js';
 import { hasQuorum, queryAttributes } from '../../pacemaker/tools.js';
-import { nodeStateAttribute, parseNodeState } from '../../state/attribute.js';
+import { parseNodeState } from '../../state/attribute.js';
 import type { Launch } from '../../state/launch.js';
 
 /** The queried part of the cluster state. */
@@ -69,8 +64,8 @@ async function queryMembers(
   const needsRequests = watch === 'everything';
   const [quorate, requests, acks, others] = await Promise.all([
     hasQuorum(),
-    needsRequests ? queryTokens(requestAttribute(resource)) : new Map<string, never>(),
-    needsRequests ? queryTokens(outdatedAttribute(resource)) : new Map<string, never>(),
+    needsRequests ? queryTokens(attributeName('outdate_request', resource)) : new Map<string, never>(),
+    needsRequests ? queryTokens(attributeName('outdated', resource)) : new Map<string, never>(),
     needsRequests || watch === 'others' ? queryNodeStates(resource) : new Map<string, never>(),
   ]);
   return { quorate, requests, acks, others };
@@ -78,8 +73,9 @@ async function queryMembers(
 
 /** A secondary without a replica polls this once a second. It needs the acknowledgements only if there is a request. */
 async function queryRequests(resource: string): Promise<ClusterSnapshot> {
-  const requests = await queryTokens(requestAttribute(resource));
-  const acks = requests.size > 0 ? await queryTokens(outdatedAttribute(resource)) : new Map<string, never>();
+  const requests = await queryTokens(attributeName('outdate_request', resource));
+  const acks =
+    requests.size > 0 ? await queryTokens(attributeName('outdated', resource)) : new Map<string, never>();
   return { ...NO_SNAPSHOT, requests, acks };
 }
 
@@ -94,7 +90,7 @@ async function queryTokens(attribute: string): Promise<OutdateTokens> {
 
 async function queryNodeStates(resource: string): Promise<Evidence['others']> {
   const found = new Map<string, PeerEvidence>();
-  for (const [node, text] of await queryAttributes(nodeStateAttribute(resource))) {
+  for (const [node, text] of await queryAttributes(attributeName('node_state', resource))) {
     const state = parseNodeState(text);
     if (!state) continue;
     const { role, generation, sync } = state;

@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { attributeName } from '../../common/node-attributes.js';
 import { AgentError } from '../../common/error.js';
 import { deletePrivateAttribute, queryAttribute, setPrivateAttribute } from '../../pacemaker/tools.js';
-import { nodeStateAttribute } from '../../state/attribute.js';
 import type { Launch } from '../../state/launch.js';
 
 /** Tells the next primary, or a restarted supervisor, that the guest's file systems may be frozen. */
@@ -17,12 +17,10 @@ export interface ThawReminder {
 const CONFIRM_ATTEMPTS = 20;
 const CONFIRM_INTERVAL_MS = 100;
 
-export const thawAttribute = (resource: string): string => `kemari-thaw-${resource}`;
-
 /** Uses one private attribute for each node, because Pacemaker deletes the attributes of a failed node. */
 export function thawAttributes(launch: Launch): ThawReminder {
   const { resource, node } = launch;
-  const name = thawAttribute(resource);
+  const name = attributeName('thaw', resource);
   // The local node comes last. The attribute manager delivers updates in order, so its value confirms the others.
   const nodes = () => [...launch.peers, node];
   return {
@@ -38,7 +36,9 @@ export function thawAttributes(launch: Launch): ThawReminder {
     async isSet() {
       if ((await queryAttribute(name, node)) !== undefined) return true;
       // A failed query looks like a missing attribute. A running instance always has a node state.
-      return (await queryAttribute(nodeStateAttribute(resource), node)) === undefined ? undefined : false;
+      return (await queryAttribute(attributeName('node_state', resource), node)) === undefined
+        ? undefined
+        : false;
     },
     async clear() {
       for (const one of nodes()) await deletePrivateAttribute(name, one);

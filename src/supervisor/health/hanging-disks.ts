@@ -1,10 +1,9 @@
+import { attributeName } from '../../common/node-attributes.js';
 import { limits } from '../../common/limits.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { READY_SCORE } from '../../fencing/promotion/score.js';
-import { protectionAttribute } from '../../pacemaker/cluster-status.js';
 import { promotionObstacle } from '../../pacemaker/obstacles.js';
 import { queryAttribute, queryAttributes, clusterStatus } from '../../pacemaker/tools.js';
-import { scoreAttribute } from '../../state/attribute.js';
 import { BANNED } from '../cluster/score-attribute.js';
 import { isNetworkReason } from '../network/decide-network.js';
 import { parseCondition } from './condition.js';
@@ -25,11 +24,11 @@ export function readAwaitsFailover(engine: Pick<EngineStatus, 'state' | 'disks_u
 
 /** A replica that refuses moves because of its network lifts that ban for a failover. It reports any other problem first. */
 async function readyPeer(resource: string, me: string): Promise<string | undefined> {
-  for (const [node, score] of await queryAttributes(scoreAttribute(resource))) {
+  for (const [node, score] of await queryAttributes(attributeName('score', resource))) {
     if (node === me) continue;
     if (Number(score) >= READY_SCORE) return node;
     if (score !== BANNED) continue;
-    const condition = parseCondition(await queryAttribute(protectionAttribute(resource), node));
+    const condition = parseCondition(await queryAttribute(attributeName('protection', resource), node));
     if (condition?.name === 'unready' && isNetworkReason(condition.reason ?? '')) return node;
   }
   return undefined;

@@ -1,13 +1,12 @@
 import type { Logger } from 'pino';
+import { attributeName } from '../../common/node-attributes.js';
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { READY_SCORE, YIELDING_SCORE, type NetworkStance } from '../../fencing/promotion/score.js';
-import { statusAttribute } from '../../pacemaker/cluster-status.js';
 import { promotionScores } from '../../pacemaker/promotion-scores.js';
 import { queryAttributes } from '../../pacemaker/tools.js';
-import { networkAttribute, scoreAttribute } from '../../state/attribute.js';
 import type { Launch } from '../../state/launch.js';
 import { BANNED } from '../cluster/score-attribute.js';
 import type { EngineSession } from '../process/engine-session.js';
@@ -118,7 +117,9 @@ export class NetworkWatch {
       hasFault || this.#request !== 'none' ? limits.network_poll_ms : limits.network_isolated_poll_ms;
     this.#queryAt = now + (isRecent ? limits.tick_ms / 2 : slow_ms);
     this.#isQuerying = true;
-    const peer = parseLinks((await queryAttributes(networkAttribute(this.#launch.resource))).get(node ?? ''));
+    const peer = parseLinks(
+      (await queryAttributes(attributeName('network', this.#launch.resource))).get(node ?? ''),
+    );
     const isBetter = mayYield && isSecondaryBetter(links, peer);
     const request = isBetter && node !== null ? await this.#chooseRequest(node) : 'none';
     this.#isQuerying = false;
@@ -137,8 +138,8 @@ export class NetworkWatch {
   async #chooseRequest(target: string): Promise<Request> {
     const { resource, node } = this.#launch;
     const [published, statuses] = await Promise.all([
-      queryAttributes(scoreAttribute(resource)),
-      queryAttributes(statusAttribute(resource)),
+      queryAttributes(attributeName('score', resource)),
+      queryAttributes(attributeName('status', resource)),
     ]);
     if (published.get(target) !== String(READY_SCORE) || statuses.get(target) !== 'in sync') return 'none';
     // The low score does not appear while Corosync has lost the other node.

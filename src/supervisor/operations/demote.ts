@@ -88,7 +88,7 @@ export class Demoter {
     setTimeout(() => {
       // Queue behind any promotion, because a running guest must never lose its score.
       void this.#state.queue.run(() => {
-        const { score } = this.#parts;
+        const { score } = this.#parts.attributes.of;
         const isCandidate = offeredScore(score.wanted) !== null && !this.#state.local.wasPromoted;
         if (this.#state.isActive && isCandidate) score.renew();
         return Promise.resolve();
@@ -125,7 +125,8 @@ export class Demoter {
 
   /** A powered-off or unprotected guest remains the newest copy. Only a switchover makes it outdated. */
   async #demotePrimary(session: EngineSession, engine: EngineStatus, until: ShutdownPlan): Promise<void> {
-    const { launch, stateStore, score } = this.#parts;
+    const { launch, stateStore } = this.#parts;
+    const { score } = this.#parts.attributes.of;
     await this.#state.persist(session, engine);
     const ended = await this.#state.health.stopIfUnhealthy(session, engine, until);
     if (ended) {

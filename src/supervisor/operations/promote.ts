@@ -57,7 +57,8 @@ export class Promoter {
   promote(timeoutMs: number): Promise<Promoted> {
     const deadline = monotonic() + timeoutMs;
     return this.#state.queue.run(async () => {
-      const { stateStore, score } = this.#parts;
+      const { stateStore } = this.#parts;
+      const { score } = this.#parts.attributes.of;
       let how;
       try {
         how = await this.#track(deadline);

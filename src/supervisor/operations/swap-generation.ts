@@ -1,5 +1,6 @@
+import { attributeName } from '../../common/node-attributes.js';
 import { queryAttributes } from '../../pacemaker/tools.js';
-import { nodeStateAttribute, parseNodeState } from '../../state/attribute.js';
+import { parseNodeState } from '../../state/attribute.js';
 
 /**
  * Chooses the generation that the switchover target starts after a role reversal. The target must already publish its
@@ -12,7 +13,7 @@ export async function chooseSwapGeneration(
   secondary: string | null,
   known: number,
 ): Promise<number | undefined> {
-  const attributes = await queryAttributes(nodeStateAttribute(resource)).catch(
+  const attributes = await queryAttributes(attributeName('node_state', resource)).catch(
     () => new Map<string, string>(),
   );
   const published = parseNodeState(attributes.get(secondary ?? ''));

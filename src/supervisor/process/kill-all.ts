@@ -1,4 +1,5 @@
 import { rm } from 'node:fs/promises';
+import { attributeName } from '../../common/node-attributes.js';
 import { bounded } from '../../common/bounded.js';
 import { monotonic } from '../../common/clock.js';
 import { wantsPreference, withdrawPreference } from '../../pacemaker/device-preference.js';
@@ -7,7 +8,6 @@ import { limits } from '../../common/limits.js';
 import type { ResourcePaths } from '../../common/paths.js';
 import { isAlive, isRunning, killAndWait, type ProcessIdentity } from '../../common/process-identity.js';
 import { cleanUpNetwork } from '../../engine/network-cleanup.js';
-import { scoreAttribute } from '../../state/attribute.js';
 import { readLaunch } from '../../state/launch.js';
 import { childrenOf, findProcesses, readProcessRecord, storageDaemons } from '../../state/process-record.js';
 import { lateWritesError, survivorError } from './survivor-error.js';
@@ -59,6 +59,6 @@ export async function killAll(
   await rm(paths.run_dir, { recursive: true, force: true });
   if (node !== undefined) {
     // An unreachable attrd must not fail the stop. The score disappears when the node leaves.
-    await deleteAttribute(scoreAttribute(paths.resource), node).catch(() => undefined);
+    await deleteAttribute(attributeName('score', paths.resource), node).catch(() => undefined);
   }
 }

@@ -1,5 +1,6 @@
 // Applies the addresses and the transport of the sync link to the running engine.
 import { isDeepStrictEqual } from 'node:util';
+import { attributeName } from '../../common/node-attributes.js';
 import { AgentError } from '../../common/error.js';
 import { transportOf } from '../../config/engine-spec.js';
 import { addressesOf } from '../../config/sync-addresses.js';
@@ -15,7 +16,7 @@ import type { SettingsRecord } from '../../state/settings-record.js';
 import { readSyncRecord, writeSyncRecord } from '../../state/sync-record.js';
 import { peersToDial, peersToFence, type BootSettings } from './decide-peers.js';
 import { olderReleaseReason, type LiveEngine, type LiveEngineParts } from './live-engine.js';
-import { endpointAttribute, type Instances } from './peer-settings.js';
+import type { Instances } from './peer-settings.js';
 
 export interface LinkContext extends LiveEngineParts {
   readonly engine: LiveEngine;
@@ -64,7 +65,9 @@ export async function applyAddresses(
   if (!isDeepStrictEqual(after, before)) {
     await writeSyncRecord(paths, after);
     const report = JSON.stringify({ port, link: known.corosync_link });
-    await setPrivateAttribute(endpointAttribute(launch.resource), launch.node, report).catch(() => undefined);
+    await setPrivateAttribute(attributeName('endpoint', launch.resource), launch.node, report).catch(
+      () => undefined,
+    );
   }
   return { ends, port };
 }

@@ -1,8 +1,9 @@
 // Each instance publishes the settings that it uses in a private node attribute. They can differ from the configuration,
 // because a node may have rejected a change or may not have received it yet.
 import * as v from 'valibot';
+import { attributeName } from '../../common/node-attributes.js';
 import { queryAttributes } from '../../pacemaker/tools.js';
-import { nodeStateAttribute, parseNodeState, type NodeState } from '../../state/attribute.js';
+import { parseNodeState, type NodeState } from '../../state/attribute.js';
 
 /** How a node's domain XML compares with the one that its instance started with. `unusable`: it is missing or invalid. */
 const domainState = v.picklist(['current', 'edited', 'unusable']);
@@ -18,10 +19,6 @@ const publishedSettings = v.object({
 });
 export type PublishedSettings = v.InferOutput<typeof publishedSettings>;
 
-export const settingsAttribute = (resource: string): string => `kemari-settings-${resource}`;
-/** See `sync-reports.ts`. */
-export const endpointAttribute = (resource: string): string => `kemari-endpoint-${resource}`;
-
 export interface Instance {
   readonly role: NodeState['role'];
   /** Undefined for a supervisor of release 0.2.0 or earlier. */
@@ -33,8 +30,8 @@ export type Instances = ReadonlyMap<string, Instance>;
 
 export async function queryInstances(resource: string): Promise<Instances> {
   const [states, published] = await Promise.all([
-    queryAttributes(nodeStateAttribute(resource)),
-    queryAttributes(settingsAttribute(resource)),
+    queryAttributes(attributeName('node_state', resource)),
+    queryAttributes(attributeName('settings', resource)),
   ]);
   const instances = new Map<string, Instance>();
   for (const [node, text] of states) {

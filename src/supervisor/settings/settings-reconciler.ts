@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import { attributeName } from '../../common/node-attributes.js';
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
@@ -22,13 +23,7 @@ import { applySettings } from './apply-settings.js';
 import { bootsDifferently, lagsBehind } from './decide-peers.js';
 import { DomainWatch } from './domain-watch.js';
 import { LiveEngine, type LiveEngineParts } from './live-engine.js';
-import {
-  guestInstance,
-  queryInstances,
-  settingsAttribute,
-  type Instances,
-  type PublishedSettings,
-} from './peer-settings.js';
+import { guestInstance, queryInstances, type Instances, type PublishedSettings } from './peer-settings.js';
 
 /**
  * Keeps the running instance in line with the parameters that the actions record, the sources of the sync addresses,
@@ -170,7 +165,7 @@ export class SettingsReconciler {
     const { resource, node } = this.#parts.launch;
     if (isDeepStrictEqual(instances.get(node)?.settings, settings)) return;
     // The next pass repeats a failed update.
-    await setPrivateAttribute(settingsAttribute(resource), node, JSON.stringify(settings)).catch(
+    await setPrivateAttribute(attributeName('settings', resource), node, JSON.stringify(settings)).catch(
       () => undefined,
     );
   }

@@ -1,4 +1,5 @@
 import * as v from 'valibot';
+import { attributeName } from '../../common/node-attributes.js';
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
@@ -14,16 +15,14 @@ import type { ParameterValues } from '../../pacemaker/parameters.js';
 import { corosyncMembers } from '../../pacemaker/quorum-votes.js';
 import { queryAttributes } from '../../pacemaker/tools.js';
 import type { Arming } from '../../state/arming-record.js';
-import { nodeStateAttribute, parseNodeState } from '../../state/attribute.js';
+import { parseNodeState } from '../../state/attribute.js';
 import {
   armingState,
   parseWitnessReport,
-  witnessAttribute,
   type WitnessReport,
   type WitnessStatus,
 } from '../../state/witness-attribute.js';
 import { witnessLimits } from '../../witness/limits.js';
-import type { AttributeReconciler } from '../cluster/attribute-reconciler.js';
 import type { ResourceState, SupervisorParts } from '../resource-state.js';
 import { ticketTrouble } from './assess-ticket.js';
 import type { TicketKeeper } from './ticket-keeper.js';
@@ -34,11 +33,6 @@ import {
   type UsableSettings,
   type WitnessSettings,
 } from './witness-settings.js';
-
-export interface ArmerParts extends SupervisorParts {
-  /** See `state/witness-attribute.ts`. */
-  readonly witness: AttributeReconciler;
-}
 
 interface NewTicket {
   readonly step: NewTicketStep;
@@ -56,7 +50,7 @@ const UNUSED: WitnessStatus = {
 
 /** Executes the steps of `fencing/arming.ts`, and reports the result. An armed pair polls nothing. */
 export class Armer {
-  readonly #parts: ArmerParts;
+  readonly #parts: SupervisorParts;
   readonly #state: ResourceState;
   readonly #tickets: TicketKeeper;
   /** Null without the parameter. Undefined until it has been read. */
@@ -72,7 +66,7 @@ export class Armer {
   #polledAt = -Infinity;
   #logged = '';
 
-  constructor(parts: ArmerParts, state: ResourceState, tickets: TicketKeeper) {
+  constructor(parts: SupervisorParts, state: ResourceState, tickets: TicketKeeper) {
     this.#parts = parts;
     this.#state = state;
     this.#tickets = tickets;
@@ -118,7 +112,7 @@ export class Armer {
   /** Runs a step if one is due. Call it on each tick and each heartbeat. Never throws. */
   poke(): void {
     if (!this.#settings && !this.#tickets.own) {
-      if (this.#parts.witness.wanted !== null) this.#parts.witness.want(null);
+      if (this.#parts.attributes.of.witness.wanted !== null) this.#parts.attributes.of.witness.want(null);
       return;
     }
     const partner = partnerOf(this.#state.local.seen);
@@ -140,16 +134,11 @@ export class Armer {
       });
   }
 
-  /** Restores the attribute, which a restart of Pacemaker has dropped. */
-  noteProbe(): void {
-    void this.#parts.witness.verify();
-  }
-
   /** Deletes the attribute after a stop. The node state attribute then gives the consent. Waits a limited time. */
   async withdraw(): Promise<void> {
-    if (this.#parts.witness.wanted === null) return;
-    this.#parts.witness.want(null);
-    await this.#parts.witness.settle(limits.cluster_tool_ms);
+    if (this.#parts.attributes.of.witness.wanted === null) return;
+    this.#parts.attributes.of.witness.want(null);
+    await this.#parts.attributes.of.witness.settle(limits.cluster_tool_ms);
   }
 
   get #isChanging(): boolean {
@@ -197,7 +186,7 @@ export class Armer {
       ...(status ?? UNUSED),
       ...(own && { arming: v.parse(armingState, own) }),
     };
-    if (this.#state.phase !== 'stopping') this.#parts.witness.want(JSON.stringify(report));
+    if (this.#state.phase !== 'stopping') this.#parts.attributes.of.witness.want(JSON.stringify(report));
     const text =
       report.reason === null
         ? `armed with the witness on ${report.host ?? ''}`
@@ -214,13 +203,14 @@ export class Armer {
     const { own, heartbeat } = this.#tickets;
     const peer = (heartbeat ? undefined : this.#partner) ?? own?.peer;
     if (peer === undefined || this.#isSteady) return;
-    const reports = await queryAttributes(witnessAttribute(resource));
-    if (reports.get(me) !== this.#parts.witness.wanted) void this.#parts.witness.verify();
+    const reports = await queryAttributes(attributeName('witness', resource));
+    if (reports.get(me) !== this.#parts.attributes.of.witness.wanted)
+      void this.#parts.attributes.of.witness.verify();
     const report = parseWitnessReport(reports.get(peer));
     const theirs = report?.arming;
     const states =
       heartbeat || theirs?.stage === 'offered'
-        ? await queryAttributes(nodeStateAttribute(resource))
+        ? await queryAttributes(attributeName('node_state', resource))
         : undefined;
     const next = await this.#advance({ theirs, peer_state: parseNodeState(states?.get(peer)) });
     if (next?.step.peer === peer) await this.#take(next.step, next.engine);
@@ -266,8 +256,8 @@ export class Armer {
     const { settings } = this;
     if (!settings) return;
     // The peer must not take an earlier value of the node state attribute for this node's consent.
-    await this.#parts.disk.settle(limits.cluster_tool_ms);
-    if (!this.#parts.disk.isSettled) return;
+    await this.#parts.attributes.of.node_state.settle(limits.cluster_tool_ms);
+    if (!this.#parts.attributes.of.node_state.isSettled) return;
     const taken = await takeTicket(this.#tickets.client, settings, this.#parts.launch, step, engine);
     this.#obstacle = typeof taken === 'string' ? taken : undefined;
     if (typeof taken === 'string') return;

@@ -9,8 +9,8 @@ import type { ClusterView } from '../../pacemaker/cluster-view.js';
 import { clusterView } from '../../pacemaker/dc-query.js';
 import type { ParameterValues } from '../../pacemaker/parameters.js';
 import { witnessLimits } from '../../witness/limits.js';
-import type { ResourceState } from '../resource-state.js';
-import { Armer, type ArmerParts } from './armer.js';
+import type { ResourceState, SupervisorParts } from '../resource-state.js';
+import { Armer } from './armer.js';
 import { whyNotDisarm } from './decide-disarm.js';
 import { TicketKeeper } from './ticket-keeper.js';
 import { TieBreak } from './tie-break.js';
@@ -19,7 +19,7 @@ import { TieBreak } from './tie-break.js';
 export class WitnessCoordinator {
   readonly tickets: TicketKeeper;
   readonly armer: Armer;
-  readonly #parts: ArmerParts;
+  readonly #parts: SupervisorParts;
   readonly #state: ResourceState;
   readonly #tieBreak: TieBreak;
   readonly #continueAlone: () => Promise<void>;
@@ -27,7 +27,7 @@ export class WitnessCoordinator {
   #silentSince: number | undefined;
 
   /** @param continueAlone makes the primary run unprotected with the grant, if it may */
-  constructor(parts: ArmerParts, state: ResourceState, continueAlone: () => Promise<void>) {
+  constructor(parts: SupervisorParts, state: ResourceState, continueAlone: () => Promise<void>) {
     this.#parts = parts;
     this.#state = state;
     this.#continueAlone = continueAlone;

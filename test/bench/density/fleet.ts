@@ -1,5 +1,6 @@
 // A test cluster with many small protected guests. Pacemaker places them.
-import { statusAttribute, type ClusterStatus } from '../../../src/pacemaker/cluster-status.js';
+import { attributeName } from '../../../src/common/node-attributes.js';
+import type { ClusterStatus } from '../../../src/pacemaker/cluster-status.js';
 import { promotedNode, unpromotedNodes } from '../../lab/cluster-status.js';
 import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
 import { tunedCommand, type Parameters } from '../../lab/kemari/resource.js';
@@ -94,7 +95,8 @@ export class Fleet {
 export function placementOf(status: ClusterStatus, guest: ProtectedGuest): Placement {
   const { resource } = guest;
   const stateOn = (node: string | undefined) =>
-    status.attributes.find((one) => one.node === node && one.name === statusAttribute(resource))?.value;
+    status.attributes.find((one) => one.node === node && one.name === attributeName('status', resource))
+      ?.value;
   const primary = promotedNode(status, resource);
   const secondary = unpromotedNodes(status, resource).find((node) => stateOn(node) === 'in sync');
   if (primary !== undefined && secondary !== undefined && stateOn(primary)?.startsWith('protected') === true)

@@ -1,5 +1,6 @@
 // The type of a fault in a cluster with a witness, and the steps that these faults share.
-import { parseWitnessReport, witnessAttribute } from '../../../src/state/witness-attribute.js';
+import { attributeName } from '../../../src/common/node-attributes.js';
+import { parseWitnessReport } from '../../../src/state/witness-attribute.js';
 import { resourceStatus } from '../../lab/kemari/status.js';
 import type { Witness } from '../../lab/kemari/witness.js';
 import type { Partitions } from '../../lab/partitions.js';
@@ -50,7 +51,14 @@ export function setParameter(context: FaultContext, value: string | undefined): 
 /** Returns the node's progress with its ticket, if it has one. */
 export async function armingOf(context: FaultContext, side: Side) {
   const { lab, resource } = context.guest;
-  const query = ['attrd_updater', '--query', '--name', witnessAttribute(resource), '--node', context[side]];
+  const query = [
+    'attrd_updater',
+    '--query',
+    '--name',
+    attributeName('witness', resource),
+    '--node',
+    context[side],
+  ];
   const { stdout } = await lab.exec(context[side], query);
   return parseWitnessReport(/value="(.*)"/.exec(stdout)?.[1])?.arming;
 }

@@ -1,7 +1,8 @@
 // Checks how Pacemaker schedules our scores and failures, using crm_simulate on modified copies of a live CIB. The
 // resource has the recommended settings. Some tests remove on-fail=demote to show why it is needed.
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { formatConstraint, generationAttribute } from '../../../src/pacemaker/fencing-constraint.js';
+import { attributeName } from '../../../src/common/node-attributes.js';
+import { formatConstraint } from '../../../src/pacemaker/fencing-constraint.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 
@@ -19,7 +20,7 @@ beforeAll(async () => {
   const monitored = async () => {
     await guest.lab.idle(primary);
     const xml = await guest.lab.node(primary).run(['cibadmin', '--query']);
-    return MONITORED.test(xml) && xml.split(generationAttribute(RESOURCE)).length > 2 && xml;
+    return MONITORED.test(xml) && xml.split(attributeName('generation', RESOURCE)).length > 2 && xml;
   };
   cib = await waitFor('a monitor of the primary in the CIB', monitored, { timeout_ms: 60_000 });
 });
@@ -152,7 +153,7 @@ test('a lost node is fenced before its guest is promoted elsewhere', async () =>
 });
 
 test('the fencing constraint blocks promotion only for older generations', async () => {
-  const attribute = new RegExp(`name="${generationAttribute(RESOURCE)}" value="(\\d+)"`);
+  const attribute = new RegExp(`name="${attributeName('generation', RESOURCE)}" value="(\\d+)"`);
   const generation = Number(attribute.exec(cib)?.[1]);
   const claimed = (by: number) => {
     const claim = { owner: primary, generation: by, engine_id: '0d6c2a54-88c3-4a5e-9e5a-3d1f0c2b7a11' };

@@ -1,0 +1,74 @@
+// Every node attribute of a VM. The names and values are a stable interface: see docs/compatibility.md.
+
+export interface NodeAttribute {
+  /** RESOURCE stands for the resource name. */
+  readonly name: string;
+  /** `dampened` reaches the CIB after a delay, which keeps the write out of a failover. `private` never does. */
+  readonly write: 'immediate' | 'dampened' | 'private';
+  /** `instance`: deleted by the stop. `node`: stays until the node leaves. `request`: stays until it is obsolete. */
+  readonly lifetime: 'instance' | 'node' | 'request';
+  /** Whether the supervisor sets the value again after a restart of Pacemaker has dropped it. */
+  readonly is_restored: boolean;
+}
+
+export const NODE_ATTRIBUTES = {
+  /** The promotion score, under the name that Pacemaker's scheduler reads. */
+  score: { name: 'master-RESOURCE', write: 'immediate', lifetime: 'instance', is_restored: true },
+  /** The generation from which the node would resume. The rule of the fencing constraint tests it. */
+  generation: {
+    name: 'kemari-generation-RESOURCE',
+    write: 'dampened',
+    lifetime: 'instance',
+    is_restored: true,
+  },
+  /** The status that `crm_mon -A` displays. */
+  status: { name: 'kemari-RESOURCE', write: 'dampened', lifetime: 'instance', is_restored: true },
+  /** Since when the guest is protected or unprotected, and why. */
+  protection: {
+    name: 'kemari-protection-RESOURCE',
+    write: 'dampened',
+    lifetime: 'instance',
+    is_restored: true,
+  },
+  /** The time and the cause of the last engine or QEMU failure. A probe acknowledges it. */
+  last_failure: { name: 'kemari-failure-RESOURCE', write: 'dampened', lifetime: 'node', is_restored: false },
+  /** A summary of state.json, and what the node holds. See `state/attribute.ts`. */
+  node_state: { name: 'kemari-RESOURCE-disk', write: 'private', lifetime: 'node', is_restored: true },
+  /** Exists while a disk replica of the node is inconsistent. */
+  inconsistency: {
+    name: 'kemari-inconsistent-RESOURCE',
+    write: 'private',
+    lifetime: 'node',
+    is_restored: true,
+  },
+  /** A replaced disk of an empty instance. */
+  replaced: { name: 'kemari-replaced-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
+  /** The state of each guest interface. */
+  network: { name: 'kemari-network-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
+  /** The witness status and the ticket. See `state/witness-attribute.ts`. */
+  witness: { name: 'kemari-witness-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
+  /** The node's disks at the first start. */
+  candidate: { name: 'kemari-candidate-RESOURCE', write: 'private', lifetime: 'node', is_restored: true },
+  /** The contents of forced-boot.json. */
+  forced_boot: { name: 'kemari-forced-RESOURCE', write: 'private', lifetime: 'node', is_restored: true },
+  /** The next step while the operator must choose a copy. */
+  advice: { name: 'kemari-advice-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
+  /** The settings that the instance uses. Each pass of the settings reconciler repeats a missing value. */
+  settings: { name: 'kemari-settings-RESOURCE', write: 'private', lifetime: 'node', is_restored: false },
+  /** The busy ports, and the port and link in use. See `actions/sync-reports.ts`. */
+  endpoint: { name: 'kemari-endpoint-RESOURCE', write: 'private', lifetime: 'node', is_restored: false },
+  /** The primary's outdate request. */
+  outdate_request: { name: 'kemari-ask-RESOURCE', write: 'private', lifetime: 'request', is_restored: false },
+  /** The secondary's acknowledgement, set after it has updated state.json. */
+  outdated: { name: 'kemari-outdated-RESOURCE', write: 'private', lifetime: 'node', is_restored: false },
+  /** `kemari invalidate` sets it to `requested`, and the node's next probe sets the result. */
+  disk_check: { name: 'kemari-check-RESOURCE', write: 'private', lifetime: 'request', is_restored: false },
+  /** Exists while a backup freezes the guest's file systems. */
+  thaw: { name: 'kemari-thaw-RESOURCE', write: 'private', lifetime: 'request', is_restored: false },
+} as const satisfies Record<string, NodeAttribute>;
+
+export type AttributeKey = keyof typeof NODE_ATTRIBUTES;
+
+export function attributeName(key: AttributeKey, resource: string): string {
+  return NODE_ATTRIBUTES[key].name.replace('RESOURCE', () => resource);
+}
