@@ -8,7 +8,7 @@ import { parseCib } from './cib.js';
 import { confirmFenced, viewCluster, type ClusterView } from './cluster-view.js';
 import { fencedNodes } from './fencing-history.js';
 import { GrowingTimeout } from './growing-timeout.js';
-import { ToolUsageError, fencingHistory, tool } from './tools.js';
+import { ToolUsageError, fencingHistory, lookUpDc, tool } from './tools.js';
 
 const timeouts = { local: new GrowingTimeout(), dc: new GrowingTimeout(), fencer: new GrowingTimeout() };
 
@@ -27,7 +27,7 @@ export async function clusterView(
   max_ms: number = limits.cluster_tool_ms,
 ): Promise<ClusterView> {
   const local = { min_ms: limits.cluster_tool_ms, max_ms };
-  const own = await timeouts.local.run(local, (timeout) => queryView(resource, [], timeout));
+  const own = await timeouts.local.run(local, (timeout) => localView(resource, timeout));
   const { dc = me } = own;
   const view =
     dc === me
@@ -66,6 +66,16 @@ async function queryView(
   return viewCluster(nestExcerpt(parseCib(answer)), resource);
 }
 
+/**
+ * When two partitions merge, the last update of the losing DC can overwrite the winner's name in the CIB. That name stays
+ * wrong until the next node joins, even if its node fails. The controllers are therefore asked if that node is not online.
+ */
+async function localView(resource: string, timeout_ms: number, cancel?: AbortSignal): Promise<ClusterView> {
+  const view = await queryView(resource, [], timeout_ms, cancel);
+  if (view.dc === undefined || view.nodes.get(view.dc)?.membership === 'online') return view;
+  return { ...view, dc: (await lookUpDc()) ?? view.dc };
+}
+
 /** A failed DC never answers, so a long wait ends as soon as the local CIB names another DC. */
 async function viewOfDc(resource: string, me: string, dc: string, dc_ms: number): Promise<ClusterView> {
   const end = new AbortController();
@@ -83,7 +93,7 @@ async function viewOfDc(resource: string, me: string, dc: string, dc_ms: number)
 async function failWhenReplaced(resource: string, dc: string, signal: AbortSignal): Promise<never> {
   for (;;) {
     await sleep(limits.dc_check_ms, undefined, { signal });
-    const own = await queryView(resource, [], limits.cluster_tool_max_ms, signal).catch(() => undefined);
+    const own = await localView(resource, limits.cluster_tool_max_ms, signal).catch(() => undefined);
     if (own && own.dc !== dc) throw new AgentError('unavailable', `${dc} is no longer the DC: try again`);
   }
 }
@@ -101,7 +111,7 @@ async function synchronizedView(
 ): Promise<ClusterView> {
   await pingController(dc, dc_ms, cancel);
   await tool('cibadmin', ['--modify', '--xml-text', '<configuration/>'], limits.cib_bytes, dc_ms, cancel);
-  const view = await queryView(resource, [], Math.max(dc_ms, limits.cluster_tool_ms), cancel);
+  const view = await localView(resource, Math.max(dc_ms, limits.cluster_tool_ms), cancel);
   if (view.dc === dc && view.nodes.get(me)?.membership === 'online') return view;
   throw new AgentError('unavailable', `${me} has not joined the DC ${dc}: check crm_mon`);
 }

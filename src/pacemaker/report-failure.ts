@@ -1,4 +1,4 @@
-import { tool } from './tools.js';
+import { lookUpDc, tool } from './tools.js';
 
 /** The controller state when no transition is pending. */
 export const IDLE = 'S_IDLE';
@@ -8,8 +8,7 @@ export const IDLE = 'S_IDLE';
  * 1.1, 2 and 3.
  */
 export async function controllerState(): Promise<string | undefined> {
-  const looked = await tool('crmadmin', ['--dc_lookup']).catch(() => '');
-  const [, controller] = /(?:^|: )(\S+)\s*$/.exec(looked.trim()) ?? [];
+  const controller = await lookUpDc();
   if (controller === undefined) return undefined;
   const asked = await tool('crmadmin', ['--status', controller]).catch(() => '');
   return /\bS_[A-Z_]+\b/.exec(asked)?.[0];

@@ -141,6 +141,12 @@ export async function fencingRecords(): Promise<ReadonlyMap<string, FencingRecor
   return await fencingHistory().then(lastFencings, () => new Map<string, never>());
 }
 
+/** The node whose controller answers as the DC, if any does. */
+export async function lookUpDc(): Promise<string | undefined> {
+  const looked = await tool('crmadmin', ['--dc_lookup']).catch(() => '');
+  return /(?:^|: )(\S+)\s*$/.exec(looked.trim())?.[1];
+}
+
 /** Whether this node has quorum. Returns false if the query fails. */
 export async function hasQuorum(): Promise<boolean> {
   try {

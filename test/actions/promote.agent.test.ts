@@ -24,6 +24,15 @@ test('promote replaces a hung supervisor', async () => {
   await host.awaitScore('10000');
 });
 
+test('a promote succeeds although the CIB still names the fenced node as the DC', async () => {
+  const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
+  await host.run('start');
+  await host.awaitState('protected', 2);
+  await host.setCib('fenced', (cib) => cib.replace('dc-uuid="1"', 'dc-uuid="2"'));
+  await Promise.all(['n2-is-silent', 'n1-is-dc'].map((fault) => host.setCluster(fault)));
+  expect(await host.run('promote', { OCF_RESKEY_CRM_meta_timeout: '20000' })).toMatchObject({ code: 0 });
+});
+
 test('a slow promote does not kill a responsive supervisor', async () => {
   const status = { role: 'secondary', state: 'in-sync', generation: 2 };
   const host = await Host.create({ status, mute: 'promote' });

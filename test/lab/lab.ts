@@ -130,7 +130,8 @@ export class Lab {
     await waitFor(
       'the DC to become idle',
       async () => {
-        const { dc } = await this.status(node);
+        // After a merge of partitions, the CIB can name the wrong DC.
+        const dc = (await this.node(node).run(['crmadmin', '--dc_lookup'])).trim().split(' ').at(-1);
         return (await this.node(node).run(['crmadmin', '--status', dc ?? ''])).includes('S_IDLE');
       },
       { timeout_ms: IDLE_TIMEOUT_MS, interval_ms: 250 },
