@@ -101,7 +101,7 @@ function planToken(evidence: TuneEvidence, requested_ms: number | undefined): Ti
     id: 'token',
     summary: `Change Corosync's token timeout from ${now.token_ms} ms to ${token_ms} ms`,
     benefit: `Corosync detects a failed node after ${token_ms + timers.consensus_ms} ms instead of ${now.token_ms + now.consensus_ms} ms.`,
-    risk: `A node that stalls for longer than the new detection time is fenced, and so is a node whose network does. That can cost an unprotected guest.${token_ms < DEFAULT_TOKEN_MS ? ' This token needs physical hosts and a network that only Corosync uses.' : ''}`,
+    risk: `A node that stalls for longer than the new detection time is fenced. That can cost an unprotected guest. A slightly shorter stall of its network has the same effect.${token_ms < DEFAULT_TOKEN_MS ? ' This token needs physical hosts and a network that only Corosync uses.' : ''}`,
     other_resources:
       'The same detection time applies to all resources. Those on a fenced node restart elsewhere.',
     // A reload derives knet's ping timers from the previous token, so a second one must follow that of pcs.

@@ -5,6 +5,7 @@ import { placementOf, type Placement } from '../../bench/density/fleet.js';
 import type { Lab } from '../../lab/lab.js';
 import { startPcsd } from '../../lab/pcsd.js';
 import { hasVote } from '../../lab/qnetd.js';
+import { loadThresholdApplied } from '../../lab/throttle.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { DATABASES, ProtectedGuest, type DiskMode } from '../../scenarios/protected-guest.js';
 import { TOPOLOGIES, type NodeRole, type Scenario, type Topology } from './scenario.js';
@@ -21,7 +22,7 @@ export class Site {
   readonly topology: Topology;
   readonly guest: ProtectedGuest;
   readonly lab: Lab;
-  /** Empty until `tune`. */
+  /** Empty on an untuned cluster. */
   witnesses: readonly Witness[] = [];
 
   private constructor(topology: Topology, guest: ProtectedGuest) {
@@ -42,7 +43,7 @@ export class Site {
       const source = DATABASES[disk_mode];
       for (const node of site.lab.nodes) await site.lab.node(node).run(['truncate', '-s', '16M', source]);
       await site.guest.create({ memory_mib: MEMORY_MIB, disk: { source } }, { disk_mode });
-      if (kind === 'tuned') await site.tune();
+      if (kind === 'tuned') await site.#tune();
       return site;
     } catch (error) {
       await site.lab.down({ keepLogs: true });
@@ -50,10 +51,11 @@ export class Site {
     }
   }
 
-  async tune(...options: string[]): Promise<void> {
-    if (this.witnesses.length === 0) this.witnesses = await setUpWitnesses(this.lab);
+  async #tune(): Promise<void> {
+    this.witnesses = await setUpWitnesses(this.lab);
     await startPcsd(this.lab);
-    await this.run('kemari', 'tune', '--apply', ...options);
+    await this.run('kemari', 'tune', '--apply');
+    await loadThresholdApplied(this.lab);
   }
 
   /** Runs a command on the first node that is in the cluster. */

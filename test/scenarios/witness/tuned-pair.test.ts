@@ -14,9 +14,6 @@ const WAIT = { timeout_ms: 60_000, interval_ms: 500 };
 let site: Site;
 beforeAll(async () => {
   site = await Site.up(PAIR.topology, 'tuned');
-  // A busy DC starts this resource first after the loss of n2. The promote then comes before the fence action.
-  await site.run('pcs', 'resource', 'create', 'bystander', 'ocf:pacemaker:Dummy', 'meta', 'requires=quorum');
-  await site.run('pcs', 'constraint', 'location', 'bystander', 'prefers', 'n2=100');
   await site.ready();
 });
 useProtectedGuest(() => site.guest);
@@ -41,22 +38,48 @@ test('the quorum device prefers the node of an unprotected guest to a lower node
   expect(await site.lab.node('n2').run(['corosync-cmapctl', 'quorum.device.'])).not.toContain('heuristics');
 });
 
-test.for<Condition>([{ kind: 'the fence device fails at first' }, { kind: 'the DC is busy' }])(
-  'a promotion without a grant lets Pacemaker fence and recover other resources if $kind',
-  async (condition) => {
-    const postponed = async () => (await site.guest.supervisorLogs()).split('promotion postponed').length;
-    const before = await postponed();
-    const scenario: Scenario = {
-      ...PAIR,
-      conditions: [{ kind: 'other resources have constraints' }, { kind: 'the witness is down' }, condition],
-      fault: { kind: 'power', machine: 'primary', holds_ms: 0 },
-    };
-    const outcome = await play(site, scenario, async ({ secondary }, traffic) => {
-      const haveMoved = async () => (await nodeOfOthers(site, secondary)) === secondary;
-      await waitFor('the other resources to move', haveMoved, WAIT);
-      await traffic.answered(3);
-    });
-    expect([outcome.lost, outcome.fenced]).toEqual([undefined, ['n2']]);
-    expect(await postponed()).toBe(before + 1);
-  },
-);
+/** Cuts the power of an unarmed primary. The promotion must make way, and other resources must recover. */
+async function failOverWithoutGrant(conditions: readonly Condition[], afterCut?: () => Promise<unknown>) {
+  const postponed = async () => (await site.guest.supervisorLogs()).split('promotion postponed').length;
+  const before = await postponed();
+  const scenario: Scenario = {
+    ...PAIR,
+    conditions: [
+      { kind: 'other resources have constraints' },
+      { kind: 'the witness is down' },
+      ...conditions,
+    ],
+    fault: { kind: 'power', machine: 'primary', holds_ms: 0 },
+  };
+  const outcome = await play(site, scenario, async ({ secondary }, traffic) => {
+    await afterCut?.();
+    const haveMoved = async () => (await nodeOfOthers(site, secondary)) === secondary;
+    await waitFor('the other resources to move', haveMoved, WAIT);
+    await traffic.answered(3);
+  });
+  return { lost: outcome.lost, fenced: outcome.fenced, postponed: (await postponed()) - before };
+}
+
+const RECOVERED = { lost: undefined, fenced: ['n2'], postponed: 1 };
+
+test('a promotion without a grant lets Pacemaker repeat a failed fencing', async () => {
+  expect(await failOverWithoutGrant([{ kind: 'the fence device fails at first' }])).toEqual(RECOVERED);
+});
+
+test('a promotion without a grant makes way if a throttled DC starts it before the fencing', async () => {
+  await site.cast(PAIR);
+  await site.run('crm_attribute', '--name', 'batch-limit', '--update', '1');
+  // The DC takes resource actions before fence actions. These probes occupy it until the promote is due.
+  const probed = Array.from(
+    { length: 12 },
+    (_, index) => `<primitive id="probed-${index}" class="ocf" provider="pacemaker" type="Dummy"/>`,
+  );
+  const create = [
+    'cibadmin',
+    '--modify',
+    '--allow-create',
+    '--xml-text',
+    `<resources>${probed.join('')}</resources>`,
+  ];
+  expect(await failOverWithoutGrant([], () => site.lab.node('n1').run(create))).toEqual(RECOVERED);
+});
