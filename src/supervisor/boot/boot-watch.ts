@@ -19,7 +19,7 @@ import type { BootEvidence } from '../../fencing/promotion/evidence.js';
 import type { EngineSession } from '../process/engine-session.js';
 import type { LocalEngineParts } from '../process/local-engine.js';
 import { advise } from './advise.js';
-import { adviceAttribute, candidateAttribute, forcedBootAttribute } from './attributes.js';
+import { candidateAttribute, forcedBootAttribute } from './attributes.js';
 import { BootOrder } from './boot-order.js';
 import {
   isDiscarded,

@@ -67,7 +67,7 @@ export class TieBreak {
     if (this.#isInTime) return true;
     const rivals = (await preferredNodes()).filter((node) => node !== this.#node);
     const isMember = await corosyncMembers();
-    if (isMember(peer_id)) return (this.#isInTime = this.isWanted && rivals.length === 0);
+    if (isMember(peer_id)) return (this.#isInTime = this.#preference.wanted !== null && rivals.length === 0);
     return (await quorumVotes())?.members.every(({ id }) => id !== peer_id) ?? false;
   }
 }
