@@ -27,6 +27,7 @@ export async function startPrevious(
   context: TestContext,
   release: string,
   hosts: () => Promise<ProtectedGuest> = () => ProtectedGuest.hosts(),
+  command?: readonly string[],
 ): Promise<ProtectedGuest> {
   context.skip(
     !existsSync(join(PROJECT, PREVIOUS, release, 'key')),
@@ -43,7 +44,7 @@ export async function startPrevious(
   await shareKey(lab);
   await createImages(guest);
   await writeDomain(lab, RESOURCE, XML);
-  await lab.node('n1').run(tunedCommand(lab, RESOURCE, { disk_mode: 'replicated' }));
+  await lab.node('n1').run(command ?? tunedCommand(lab, RESOURCE, { disk_mode: 'replicated' }));
   await guest.protected();
   return guest;
 }

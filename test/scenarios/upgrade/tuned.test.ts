@@ -1,16 +1,20 @@
 // Four nodes with a quorum device that release 0.4.0 has tuned.
 import { expect, test } from 'vitest';
 import type { Finding } from '../../../src/doctor/finding.js';
+import { createCommand } from '../../lab/kemari/resource.js';
 import { setUpWitnesses } from '../../lab/kemari/witness.js';
 import { QNETD_ADDRESS } from '../../lab/networks.js';
 import { startPcsd } from '../../lab/pcsd.js';
-import { ProtectedGuest } from '../protected-guest.js';
+import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 import { underLoad } from './procedure.js';
 import { install, startPrevious } from './releases.js';
 
 test('doctor reports the unsafe settings, and tune corrects them under the running guest', async (context) => {
-  const guest = await startPrevious(context, '0.4.0', () =>
-    ProtectedGuest.hosts({ nodes: 4, default_timers: true, qdevice: true }),
+  const guest = await startPrevious(
+    context,
+    '0.4.0',
+    () => ProtectedGuest.hosts({ nodes: 4, default_timers: true, qdevice: true }),
+    createCommand(RESOURCE, { disk_mode: 'replicated' }),
   );
   const { lab } = guest;
   const run = (...command: string[]) => lab.node('n1').run(command);

@@ -1,6 +1,7 @@
 // `kemari disarm` for a replica that is older than the guest's shared disk.
 import { beforeAll, expect, test } from 'vitest';
 import { Site, WAIT } from '../../chaos/differential/site.js';
+import { FENCE_DELAY } from '../../chaos/pending-fencing.js';
 import { WriteVerifier } from '../../lab/traffic/write-verifier.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { useProtectedGuest } from '../hooks.js';
@@ -19,6 +20,8 @@ test('disarm never resumes the replica, and its remedy boots the guest with ever
   const disarm = (...options: string[]) => lab.exec(secondary, ['kemari', 'disarm', RESOURCE, ...options]);
   expect((await disarm('--cold-boot')).exit_code).toBe(1);
   const verifier = await WriteVerifier.open(lab, 'file', { pause_s: 0.02 });
+  // The primary must not succeed in fencing the secondary, however long the writes take.
+  await lab.node(primary).run(['tee', FENCE_DELAY], { input: '600' });
   await lab.power.hang(secondary);
   await guest.state(primary, ['solo']);
   await verifier.waitForEntries(20);
