@@ -8,9 +8,9 @@ import {
   type Obstacle,
 } from '../pacemaker/obstacles.js';
 import type { WitnessStatus } from '../state/witness-attribute.js';
-import { guestStateOf, IN_SYNC } from '../supervisor/cluster/status-attribute.js';
-import type { DatedCondition } from '../supervisor/health/condition.js';
-import { deriveProtection, primaryConditions, SLOW_LINK_REASON } from '../supervisor/health/protection.js';
+import { guestStateOf, IN_SYNC } from '../supervisor/model/status-attribute.js';
+import type { DatedCondition } from '../supervisor/model/condition.js';
+import { deriveProtection, primaryConditions, SLOW_LINK_REASON } from '../supervisor/model/protection.js';
 import { RECOVERING_REASON, UNREACHABLE_REASON } from '../supervisor/network/decide-network.js';
 
 export const vmStates = [

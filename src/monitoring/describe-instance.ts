@@ -1,6 +1,6 @@
 import { printable } from '../common/printable.js';
 import type { Drive, ReportedEngineStatus } from '../engine/messages.js';
-import { formatTimestamp } from '../supervisor/cluster/status-attribute.js';
+import { formatTimestamp } from '../supervisor/model/status-attribute.js';
 import { describeCompare } from './describe-compare.js';
 import type { InstanceStatus } from './local-instance.js';
 

@@ -11,8 +11,8 @@ import { readSettingsRecord } from '../state/settings-record.js';
 import { readSyncRecord, type SyncRecord } from '../state/sync-record.js';
 import { supervisorStatus } from '../supervisor/client/client.js';
 import type { StatusReply } from '../supervisor/client/status-reply.js';
-import { statusAttributeValue } from '../supervisor/cluster/status-attribute.js';
-import { conditionOf, datedCondition } from '../supervisor/health/condition.js';
+import { statusAttributeValue } from '../supervisor/model/status-attribute.js';
+import { conditionOf, datedCondition } from '../supervisor/model/condition.js';
 import type { InstanceReport } from './assess.js';
 
 /** The supervisor's reply and the records in the run directory, as `kemari status --json` prints them. */

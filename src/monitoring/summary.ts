@@ -1,7 +1,7 @@
 import { printable } from '../common/printable.js';
 import type { Hazard } from '../pacemaker/hazards.js';
 import type { WitnessStatus } from '../state/witness-attribute.js';
-import { formatTimestamp } from '../supervisor/cluster/status-attribute.js';
+import { formatTimestamp } from '../supervisor/model/status-attribute.js';
 import type { Protection, VmOverview } from './overview.js';
 
 /** For example `vm1: NOT PROTECTED (frozen) since 2026-01-02 03:04:05Z`. */

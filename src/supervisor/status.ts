@@ -1,11 +1,11 @@
-import { offeredScore } from './cluster/score-attribute.js';
+import { offeredScore } from './model/score-attribute.js';
 import type { EngineStatus } from '../engine/messages.js';
 import type { AgentError } from '../common/error.js';
 import type { StatusReply } from './client/status-reply.js';
 import type { MonitorVerdict, Phase } from './health/decide-monitor.js';
-import type { DatedCondition } from './health/condition.js';
+import type { DatedCondition } from './model/condition.js';
 import type { PublisherParts } from './cluster/publisher.js';
-import type { ResourceState } from './resource-state.js';
+import type { ResourceState } from './instance/resource-state.js';
 
 export interface StatusInputs {
   readonly phase: Phase;

@@ -9,7 +9,7 @@ import { localInstanceOf, type InstanceStatus } from '../../src/monitoring/local
 import { evidenceOf, protectionOf } from '../../src/monitoring/overview.js';
 import { summarize } from '../../src/monitoring/summary.js';
 import { readClusterStatus, type ClusterStatus } from '../../src/pacemaker/cluster-status.js';
-import { parseCondition } from '../../src/supervisor/health/condition.js';
+import { parseCondition } from '../../src/supervisor/model/condition.js';
 import { released } from '../fixtures/released.js';
 
 interface Variation {

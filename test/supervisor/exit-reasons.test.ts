@@ -10,7 +10,7 @@ import { awaitTarget } from '../../src/supervisor/operations/await-target.js';
 import { decidePromotion, type PromotionEvidence } from '../../src/fencing/promotion/decide-promotion.js';
 import { parseNodeState } from '../../src/state/attribute.js';
 import type { EngineSession } from '../../src/supervisor/process/engine-session.js';
-import type { FencingCoordinator } from '../../src/supervisor/cluster/fencing-coordinator.js';
+import type { FencingCoordinator } from '../../src/supervisor/fencing/fencing-coordinator.js';
 import { lateWritesError, survivorError } from '../../src/supervisor/process/survivor-error.js';
 import { constraintOf, cluster, emptyPeer, engine, replica, unclear } from '../fencing/evidence.js';
 import { persistentState, status } from '../fixtures/evidence.js';

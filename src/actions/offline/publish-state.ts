@@ -22,7 +22,7 @@ import {
 import { locateStores } from '../../config/device-store.js';
 import { summarizeStore } from '../../config/store-file.js';
 import { readVm } from '../../config/read-config.js';
-import { BANNED } from '../../supervisor/cluster/score-attribute.js';
+import { BANNED } from '../../supervisor/model/score-attribute.js';
 import { decideScore } from '../../fencing/promotion/score.js';
 import { formatNodeState, parseNodeState, type NodeState } from '../../state/attribute.js';
 import { hasInconsistentDisk } from '../../state/bitmap-file.js';

@@ -5,7 +5,7 @@ import type { DurableState } from '../../state/durable-state.js';
 import { isNew } from '../../state/durable-transition.js';
 import type { BootEvidence } from '../../fencing/promotion/evidence.js';
 import { isNewer, mayHaveLostState } from '../../fencing/promotion/compare-states.js';
-import { formatTimestamp } from '../cluster/status-attribute.js';
+import { formatTimestamp } from '../model/status-attribute.js';
 import type { Advice } from './attributes.js';
 import {
   covers,

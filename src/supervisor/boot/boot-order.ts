@@ -4,7 +4,7 @@ import { limits } from '../../common/limits.js';
 import type { ResourcePaths } from '../../common/paths.js';
 import type { ClusterStatus } from '../../pacemaker/cluster-status.js';
 import { clusterStatus } from '../../pacemaker/tools.js';
-import { valuesInEffect } from '../settings/values-in-effect.js';
+import { valuesInEffect } from '../cluster/values-in-effect.js';
 
 /** Whether Pacemaker has completed the VM's promotion, and has no reason to undo it. Pure. */
 export function isUp({ vms, instances, nodes }: ClusterStatus, resource: string): boolean {

@@ -17,7 +17,7 @@ import { readSpec } from '../../state/launch.js';
 import type { OwnAttributes } from '../cluster/own-attributes.js';
 import type { BootEvidence } from '../../fencing/promotion/evidence.js';
 import type { EngineSession } from '../process/engine-session.js';
-import type { LocalEngineParts } from '../process/local-engine.js';
+import type { LocalEngineParts } from '../instance/local-engine.js';
 import { advise } from './advise.js';
 import { candidateAttribute, forcedBootAttribute } from './attributes.js';
 import { BootOrder } from './boot-order.js';

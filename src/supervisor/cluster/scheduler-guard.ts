@@ -9,7 +9,7 @@ import { completeSettings } from '../../pacemaker/production-settings.js';
 import { readResourceSettings } from '../../pacemaker/resource-settings.js';
 import { cibConfiguration } from '../../pacemaker/tools.js';
 import type { Launch } from '../../state/launch.js';
-import type { TopScoreNeed } from './score-attribute.js';
+import type { TopScoreNeed } from '../model/score-attribute.js';
 
 /** Keeps the CIB in a state in which Pacemaker's scheduler does not restart a healthy instance. */
 export class SchedulerGuard {

@@ -2,7 +2,7 @@ import { isPausedForPeer, runsGuest, type EngineStatus, type GuestState } from '
 import { exitCode, type ExitCode } from '../../pacemaker/exit-codes.js';
 import { limits } from '../../common/limits.js';
 import type { ReplicationState } from '../../state/durable-state.js';
-import { deriveProtection } from './protection.js';
+import { deriveProtection } from '../model/protection.js';
 
 export type Phase = 'starting' | 'running' | 'failed' | 'lost' | 'stopping';
 

@@ -4,9 +4,9 @@ import type { EngineStatus } from '../../engine/messages.js';
 import { READY_SCORE } from '../../fencing/promotion/score.js';
 import { promotionObstacle } from '../../pacemaker/obstacles.js';
 import { queryAttribute, queryAttributes, clusterStatus } from '../../pacemaker/tools.js';
-import { BANNED } from '../cluster/score-attribute.js';
+import { BANNED } from '../model/score-attribute.js';
 import { isNetworkReason } from '../network/decide-network.js';
-import { parseCondition } from './condition.js';
+import { parseCondition } from '../model/condition.js';
 
 /** Whether disk I/O is stalled. An I/O error is a response, so it does not count. */
 export function disksHang({

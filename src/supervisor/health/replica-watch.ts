@@ -7,7 +7,7 @@ import type { MachineSpec } from '../../config/machine-spec.js';
 import { promotionNeeds, type Need } from '../../config/promotion-needs.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import type { EngineSession } from '../process/engine-session.js';
-import type { Readiness } from '../cluster/status-attribute.js';
+import type { Readiness } from '../model/status-attribute.js';
 
 export interface ReplicaWatchParts {
   readonly readMachine: () => Promise<MachineSpec>;

@@ -8,7 +8,7 @@ import { READY_SCORE, YIELDING_SCORE, type NetworkStance } from '../../fencing/p
 import { promotionScores } from '../../pacemaker/promotion-scores.js';
 import { queryAttributes } from '../../pacemaker/tools.js';
 import type { Launch } from '../../state/launch.js';
-import { BANNED } from '../cluster/score-attribute.js';
+import { BANNED } from '../model/score-attribute.js';
 import type { EngineSession } from '../process/engine-session.js';
 import {
   formatLinks,

@@ -3,7 +3,7 @@ import { monotonic } from '../../common/clock.js';
 import { AgentError } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { EngineSession } from '../process/engine-session.js';
-import type { FencingCoordinator } from '../cluster/fencing-coordinator.js';
+import type { FencingCoordinator } from '../fencing/fencing-coordinator.js';
 
 /**
  * Waits while the switchover target is about to be fenced, because the guest would die with it. The fencing

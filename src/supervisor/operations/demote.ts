@@ -8,10 +8,10 @@ import { chooseSwapGeneration } from './swap-generation.js';
 import { awaitTarget } from './await-target.js';
 import type { ShutdownPlan } from '../health/stop-unhealthy-guest.js';
 import type { EngineSession } from '../process/engine-session.js';
-import { offeredScore } from '../cluster/score-attribute.js';
-import type { FencingCoordinator } from '../cluster/fencing-coordinator.js';
+import { offeredScore } from '../model/score-attribute.js';
+import type { FencingCoordinator } from '../fencing/fencing-coordinator.js';
 import { diskFailoverTarget } from '../health/hanging-disks.js';
-import type { ResourceState, SupervisorParts } from '../resource-state.js';
+import type { ResourceState, SupervisorParts } from '../instance/resource-state.js';
 
 /** Runs the demote operation. It occupies the queue and may wait for fencing steps, which run concurrently. */
 export class Demoter {

@@ -7,7 +7,7 @@ import { forgetDegraded } from '../../pacemaker/degraded-monitors.js';
 import { lastFencings } from '../../pacemaker/fencing-history.js';
 import { cibConfiguration, fencingHistory } from '../../pacemaker/tools.js';
 import { currentStores } from '../../fencing/promotion/device-stores.js';
-import { offeredScore } from '../cluster/score-attribute.js';
+import { offeredScore } from '../model/score-attribute.js';
 import {
   decidePromotion,
   type NewGeneration,
@@ -15,10 +15,10 @@ import {
 } from '../../fencing/promotion/decide-promotion.js';
 import type { DurableState } from '../../state/durable-state.js';
 import { BlockedPromotion, PromotionWait } from './blocked-promotion.js';
-import { resumeGuest } from './resume-guest.js';
-import { CONSTRAINT_UNVERIFIED, type FencingCoordinator } from '../cluster/fencing-coordinator.js';
+import { resumeGuest } from '../instance/resume-guest.js';
+import { CONSTRAINT_UNVERIFIED, type FencingCoordinator } from '../fencing/fencing-coordinator.js';
 import { queryCluster, type ClusterSnapshot } from '../cluster/snapshot.js';
-import type { ResourceState, SupervisorParts } from '../resource-state.js';
+import type { ResourceState, SupervisorParts } from '../instance/resource-state.js';
 import type { WitnessCoordinator } from '../witness/witness-coordinator.js';
 
 /** `already`: the guest runs here. */

@@ -6,7 +6,7 @@ import type { EngineState, EngineStatus } from '../../engine/messages.js';
 import { askToPowerOff, hasPoweredOff, type ShutdownMode } from '../../engine/power-off.js';
 import { nextGeneration } from '../../fencing/promotion/decide-promotion.js';
 import type { EngineSession } from '../process/engine-session.js';
-import { resumeGuest } from './resume-guest.js';
+import { resumeGuest } from '../instance/resume-guest.js';
 import type { StateStore } from '../../state/store.js';
 
 /**

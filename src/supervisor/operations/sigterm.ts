@@ -4,10 +4,10 @@ import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { hasPendingSigterm } from '../../common/process-identity.js';
 import type { ShutdownMode } from '../../engine/power-off.js';
-import type { FencingCoordinator } from '../cluster/fencing-coordinator.js';
+import type { FencingCoordinator } from '../fencing/fencing-coordinator.js';
 import type { EngineSession } from '../process/engine-session.js';
-import type { ResourceState, SupervisorParts } from '../resource-state.js';
-import { valuesInEffect } from '../settings/values-in-effect.js';
+import type { ResourceState, SupervisorParts } from '../instance/resource-state.js';
+import { valuesInEffect } from '../cluster/values-in-effect.js';
 
 type Stop = (shutdownMs: number, mode: ShutdownMode) => Promise<void>;
 

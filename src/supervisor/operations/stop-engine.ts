@@ -5,7 +5,7 @@ import { awaitExit } from '../../common/process-identity.js';
 import { durableAtStop } from '../../state/durable-transition.js';
 import type { EngineSession } from '../process/engine-session.js';
 import type { StateStore } from '../../state/store.js';
-import type { LocalEngine } from '../process/local-engine.js';
+import type { LocalEngine } from '../instance/local-engine.js';
 
 /**
  * Stops the engine gracefully. The caller kills what remains.

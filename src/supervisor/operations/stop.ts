@@ -1,8 +1,8 @@
 import { monotonic } from '../../common/clock.js';
 import { limits } from '../../common/limits.js';
 import type { ShutdownMode } from '../../engine/power-off.js';
-import type { FencingCoordinator } from '../cluster/fencing-coordinator.js';
-import type { ResourceState, SupervisorParts } from '../resource-state.js';
+import type { FencingCoordinator } from '../fencing/fencing-coordinator.js';
+import type { ResourceState, SupervisorParts } from '../instance/resource-state.js';
 import { requestEarlyShutdown, shutDownGuest } from './shut-down-guest.js';
 import { stopEngine } from './stop-engine.js';
 

@@ -18,7 +18,7 @@ import {
 import type { ParameterValues } from '../../pacemaker/parameters.js';
 import { setPrivateAttribute } from '../../pacemaker/tools.js';
 import { readSettingsRecord, writeSettingsRecord, type SettingsRecord } from '../../state/settings-record.js';
-import type { ResourceState } from '../resource-state.js';
+import type { ResourceState } from '../instance/resource-state.js';
 import { applySettings } from './apply-settings.js';
 import { bootsDifferently, lagsBehind } from './decide-peers.js';
 import { DomainWatch } from './domain-watch.js';

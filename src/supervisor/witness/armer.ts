@@ -23,7 +23,7 @@ import {
   type WitnessStatus,
 } from '../../state/witness-attribute.js';
 import { witnessLimits } from '../../witness/limits.js';
-import type { ResourceState, SupervisorParts } from '../resource-state.js';
+import type { ResourceState, SupervisorParts } from '../instance/resource-state.js';
 import { ticketTrouble } from './assess-ticket.js';
 import type { TicketKeeper } from './ticket-keeper.js';
 import { takeTicket, type NewTicketStep } from './take-ticket.js';

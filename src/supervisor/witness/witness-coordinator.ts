@@ -9,7 +9,7 @@ import type { ClusterView } from '../../pacemaker/cluster-view.js';
 import { clusterView } from '../../pacemaker/dc-query.js';
 import type { ParameterValues } from '../../pacemaker/parameters.js';
 import { witnessLimits } from '../../witness/limits.js';
-import type { ResourceState, SupervisorParts } from '../resource-state.js';
+import type { ResourceState, SupervisorParts } from '../instance/resource-state.js';
 import { Armer } from './armer.js';
 import { whyNotDisarm } from './decide-disarm.js';
 import { TicketKeeper } from './ticket-keeper.js';

@@ -4,13 +4,13 @@ import type { ResourcePaths } from '../../common/paths.js';
 import { isAlive, type ProcessIdentity } from '../../common/process-identity.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { ownGenerations } from '../boot/decide-rejoin.js';
-import { EngineSession, type SessionOwner } from './engine-session.js';
+import { EngineSession, type SessionOwner } from '../process/engine-session.js';
 import type { GuestHealth } from '../health/guest-health.js';
 import { disksHang } from '../health/hanging-disks.js';
 import type { Launch } from '../../state/launch.js';
 import type { StateStore } from '../../state/store.js';
 import { findProcesses, readProcessRecord, type ProcessRecord } from '../../state/process-record.js';
-import type { EarlyResume } from '../operations/early-resume.js';
+import type { EarlyResume } from './early-resume.js';
 
 export interface LocalEngineParts {
   readonly stateStore: StateStore;

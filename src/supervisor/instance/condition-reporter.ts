@@ -14,12 +14,12 @@ import {
   conditionOf,
   formatCondition,
   type DatedCondition,
-} from '../health/condition.js';
+} from '../model/condition.js';
 import { RECOVERABLE_REASONS } from '../health/decide-monitor.js';
 import { canCheckGuest } from '../health/output-flow.js';
-import type { ResourceState } from '../resource-state.js';
-import type { OwnAttributes } from './own-attributes.js';
-import { formatTimestamp } from './status-attribute.js';
+import type { ResourceState } from './resource-state.js';
+import type { OwnAttributes } from '../cluster/own-attributes.js';
+import { formatTimestamp } from '../model/status-attribute.js';
 
 export interface ReporterParts {
   readonly launch: Launch;

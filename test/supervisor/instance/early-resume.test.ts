@@ -2,7 +2,7 @@ import { pino } from 'pino';
 import { afterEach, expect, test, vi } from 'vitest';
 import type { EngineSession } from '../../../src/supervisor/process/engine-session.js';
 import type { StateStore } from '../../../src/state/store.js';
-import { EarlyResume } from '../../../src/supervisor/operations/early-resume.js';
+import { EarlyResume } from '../../../src/supervisor/instance/early-resume.js';
 
 afterEach(() => {
   vi.useRealTimers();

@@ -11,7 +11,7 @@ import {
   formatCondition,
   parseCondition,
   type ConditionEvidence,
-} from '../../../src/supervisor/health/condition.js';
+} from '../../../src/supervisor/model/condition.js';
 
 const condition = (engine: Partial<ConditionEvidence['engine']>, rest: Partial<ConditionEvidence> = {}) =>
   conditionOf({

@@ -5,13 +5,13 @@ import type { ResourcePaths } from '../../common/paths.js';
 import { killAndWait, type ProcessIdentity } from '../../common/process-identity.js';
 import { cleanUpNetwork } from '../../engine/network-cleanup.js';
 import type { ReportEvidence } from '../cluster/decide-report.js';
-import type { EngineSession } from './engine-session.js';
+import type { EngineSession } from '../process/engine-session.js';
 import { readSpec, type Launch } from '../../state/launch.js';
 import type { LocalEngine } from './local-engine.js';
 import { reportEngineFailure } from '../cluster/report-failure.js';
-import { lateWritesError, survivorError } from './survivor-error.js';
-import { destroyXenDomains } from './xen-domains.js';
-import { markAsXenGuest } from './xen-marker.js';
+import { lateWritesError, survivorError } from '../process/survivor-error.js';
+import { destroyXenDomains } from '../process/xen-domains.js';
+import { markAsXenGuest } from '../process/xen-marker.js';
 
 /** Cleans up after an engine failure: kills the remaining processes and Xen domains, and reports the failure to Pacemaker. */
 export class FailureCleanup {

@@ -3,7 +3,7 @@ import type { SoloProof } from '../../fencing/decide.js';
 import { PROOFS } from '../../fencing/explain.js';
 import { hasQuorum } from '../../pacemaker/tools.js';
 import type { EngineSession } from '../process/engine-session.js';
-import type { PublisherParts } from './publisher.js';
+import type { PublisherParts } from '../cluster/publisher.js';
 
 /** The parameters for running unprotected. */
 export interface UnprotectedParameters {

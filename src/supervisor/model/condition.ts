@@ -4,7 +4,7 @@ import { limits } from '../../common/limits.js';
 import { printable } from '../../common/printable.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { asciiText } from '../../pacemaker/exit-reason.js';
-import { formatTimestamp } from '../cluster/status-attribute.js';
+import { formatTimestamp } from './status-attribute.js';
 import { deriveProtection, primaryConditions, SLOW_LINK_REASON } from './protection.js';
 
 /** `unready` describes a complete replica that cannot be promoted. */

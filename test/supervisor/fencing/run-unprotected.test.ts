@@ -2,7 +2,7 @@ import { pino } from 'pino';
 import { beforeEach, expect, test, vi } from 'vitest';
 import { hasQuorum } from '../../../src/pacemaker/tools.js';
 import type { EngineSession } from '../../../src/supervisor/process/engine-session.js';
-import { runUnprotected } from '../../../src/supervisor/cluster/run-unprotected.js';
+import { runUnprotected } from '../../../src/supervisor/fencing/run-unprotected.js';
 import type { StateStore } from '../../../src/state/store.js';
 
 vi.mock('../../../src/pacemaker/tools.js', () => ({ hasQuorum: vi.fn() }));

@@ -34,8 +34,8 @@ import { fencingRecords, setPrivateAttribute } from '../../pacemaker/tools.js';
 import { runUnprotected, type UnprotectedParameters } from './run-unprotected.js';
 import type { Launch } from '../../state/launch.js';
 import type { StateStore } from '../../state/store.js';
-import { NO_SNAPSHOT, queryCluster, type ClusterSnapshot } from './snapshot.js';
-import type { ResourceState } from '../resource-state.js';
+import { NO_SNAPSHOT, queryCluster, type ClusterSnapshot } from '../cluster/snapshot.js';
+import type { ResourceState } from '../instance/resource-state.js';
 import type { WitnessCoordinator } from '../witness/witness-coordinator.js';
 import { dateFencings, engineEvidence } from './engine-evidence.js';
 

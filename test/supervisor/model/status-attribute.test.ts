@@ -3,7 +3,7 @@ import {
   statusAttributeValue,
   FrozenSince,
   type StatusEvidence,
-} from '../../../src/supervisor/cluster/status-attribute.js';
+} from '../../../src/supervisor/model/status-attribute.js';
 
 type State = NonNullable<StatusEvidence['engine']>['state'];
 
