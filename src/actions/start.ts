@@ -1,45 +1,20 @@
-import { mkdir, open, rm } from 'node:fs/promises';
-import { join } from 'node:path';
+// A failover to another node can wait for this action, so it loads `launch-instance.ts` only if it does not defer the start.
+import { rm } from 'node:fs/promises';
 import { monotonic } from '../common/clock.js';
-import { replicatedDisks, inspectDiskReplicas, sharedDisks } from '../config/replicated-disks.js';
-import { translate } from '../config/engine-spec.js';
-import { locateStores, withStores, type DeviceStore } from '../config/device-store.js';
-import { prepareStore } from '../config/store-file.js';
-import { inspectConfig } from '../config/read-config.js';
-import { checkRequirements } from '../config/requirements.js';
-import { requireVm } from '../domain/read-domain.js';
 import { actionBudget } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
-import { recordInitialParameters, writeParameters } from '../pacemaker/parameter-record.js';
-import { valuesOf, withTexts } from '../pacemaker/parameter-texts.js';
-import { writeExitReason } from '../pacemaker/exit-reason.js';
 import { bounded } from '../common/bounded.js';
-import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
-import { libraryDir, type Environment, type ResourcePaths } from '../common/paths.js';
-import type { StoreName } from '../common/store-summary.js';
-import { writeAll } from '../common/write-all.js';
-import { withoutReplacedMedia } from '../state/changed-media.js';
-import { DurableStore } from '../state/durable-state.js';
-import { createRunDir, type Launch } from '../state/launch.js';
-import { recordDomain } from '../state/pending-changes.js';
-import { recordDefinition } from '../state/running-definition.js';
+import { AgentError, messageOf } from '../common/error.js';
+import { type Environment, type ResourcePaths } from '../common/paths.js';
 import { readProcessRecord } from '../state/process-record.js';
-import { startSupervisor, supervisorCommand } from '../supervisor/client/start-supervisor.js';
 import { killAll } from '../supervisor/process/kill-all.js';
 import { isEngineAlive, orphanReason, findOrphans } from './orphans.js';
-import { awaitSupervisor, ensureSupervisor } from '../supervisor/client/await-supervisor.js';
-import { cibIfAvailable, notPromotableReason, requireClusterNode, requireFencing } from './cluster-checks.js';
-import { completeSettingsAtStart } from './complete-settings.js';
+import { ensureSupervisor } from '../supervisor/client/await-supervisor.js';
+import { cibIfAvailable, requireClusterNode } from './cluster-checks.js';
 import { contextOf, wasStarted } from './context.js';
 import { awaitPromotion, deferStart, settleDeferredStart } from './deferred-start.js';
-import { logFailedStart, logNotices } from './action-log.js';
 import { clearStartFailure, recordStartFailure } from './start-failure.js';
-import { dropSupersededRestore } from './superseded-restore.js';
-import { chooseParameters, chooseUsableEndpoints, peersAtStart } from './start-settings.js';
-import { writeSyncRecord } from '../state/sync-record.js';
-import { publishStoppedState } from './offline/publish-state.js';
 import { awaitPublisher } from './offline/background-publisher.js';
-import { publishUtilization } from './utilization.js';
 
 /** Starts supervisor and engine, as a secondary with an empty replica. Never waits for a sync. */
 export async function start(env: Environment): Promise<number> {
@@ -62,14 +37,13 @@ export async function finishStart(env: Environment): Promise<number> {
     if (code === exitCode.ok) await rm(paths.deferred_start, { force: true });
     return code;
   } catch (error) {
-    await createLogDir(paths.log_dir);
-    logFailedStart(paths, error);
+    await (await import('./launch-instance.js')).logBackgroundFailure(paths, error);
     throw error;
   }
 }
 
 async function startInstance(env: Environment, caller: 'action' | 'background'): Promise<number> {
-  const { paths, resource } = contextOf(env);
+  const { paths } = contextOf(env);
   requireRoot();
   const deadline = monotonic() + actionBudget(env);
   const mayDefer = caller === 'action' && !(await settleDeferredStart(paths, deadline));
@@ -87,75 +61,7 @@ async function startInstance(env: Environment, caller: 'action' | 'background'):
   const cib = await cibIfAvailable(env, deadline);
   if (cib) requireClusterNode(cib, env);
   if (cib && mayDefer && (await deferStart(paths, env, cib))) return exitCode.ok;
-  const chosen = await chooseParameters(paths, env, cib);
-  const values = valuesOf(resource, chosen.texts);
-  const report = await inspectConfig(values.config, { qemu_commandline: values.allow_qemu_commandline });
-  const vm = requireVm(report, values.config);
-  await checkRequirements(await withoutReplacedMedia(vm, paths), values);
-  const notPromotable = cib && notPromotableReason(cib, env);
-  if (notPromotable !== undefined) {
-    // This code stops the resource on every node. That is harmless here, because no guest can be running.
-    writeExitReason(notPromotable);
-    return exitCode.configured;
-  }
-  if (cib && !values.allow_unfenced) requireFencing(cib);
-  await completeSettingsAtStart(cib, env);
-  const endpoints = await chooseUsableEndpoints(paths, env, chosen, cib, deadline);
-  const { node, ends, port: default_port, corosync_link = null } = endpoints;
-  const supervisor = supervisorCommand(paths);
-  const spec = translate({ vm, values, node, ends, supervisor }, paths, libraryDir(env));
-
-  // Concurrent starts write the same files. The supervisor's lock lets only one of them proceed.
-  await createLogDir(paths.log_dir);
-  logNotices(paths, values, report.notices);
-  await createConsoleLog(spec.machine.console_log);
-  const { uuid: vm_uuid } = vm;
-  const { log_level } = values;
-  const peers = await peersAtStart(resource, node, ends);
-  const { allow_unfenced, boot_elsewhere } = values;
-  await dropSupersededRestore(paths, node);
-  const copied = replicatedDisks(vm, values);
-  const stores = await locateStores(vm, values);
-  const sharedStores = stores.filter(({ mode }) => mode !== 'replicated').map(({ path }) => path);
-  const launch = {
-    version: 1,
-    ...{ resource, node, peers, vm_uuid, log_level },
-    ...{ allow_unfenced, boot_elsewhere },
-    ...(chosen.local.length > 0 && { local_parameters: [...chosen.local] }),
-    copies: await inspectDiskReplicas(vm, copied),
-    shared_disks: sharedDisks(vm, copied).concat(sharedStores),
-    ...(await setUpStores(stores, paths, env)),
-  } as const;
-  await createRunDir(paths, launch, withStores(spec, stores, paths.state_dir));
-  try {
-    await writeSyncRecord(paths, { ...ends.listen, corosync_link, default_port });
-    recordInitialParameters(paths.run_dir, withTexts(env, endpoints.texts));
-    // The supervisor reports the configured values that this start could not use.
-    if (chosen.running) writeParameters(paths.run_dir, env);
-    await recordDomain(paths, values.config);
-    await recordDefinition(paths, values.config, vm);
-    const child = await startSupervisor(paths, env);
-    const status = await awaitSupervisor(paths, child, deadline - monotonic());
-    if (status.phase === 'running') {
-      // A failure to set the utilization must not fail the start.
-      const left = Math.max(deadline - monotonic(), 1);
-      await bounded(
-        'setting the utilization attributes',
-        publishUtilization(resource, vm, values),
-        left,
-      ).catch((error: unknown) => {
-        writeAll(2, `${messageOf(error)}\n`);
-      });
-      return exitCode.ok;
-    }
-    throw status.failure
-      ? new AgentError(status.failure.code, status.failure.message)
-      : new AgentError('engine-failed', `the supervisor is ${status.phase}: see ${paths.log}`);
-  } catch (error) {
-    await killAll(paths, node);
-    await publishStoppedState(paths, env, 'stop', deadline);
-    throw error;
-  }
+  return await (await import('./launch-instance.js')).launchInstance(env, cib, deadline);
 }
 
 /**
@@ -179,43 +85,6 @@ async function runsAlready(paths: ResourcePaths, env: Environment, deadline: num
     throw new AgentError('refused', `${paths.resource} is being stopped: start it when that is done`);
   await killAll(paths, undefined);
   return false;
-}
-
-/** Creates the files of the device stores if necessary. Only a replicated file restricts where the guest may boot. */
-async function setUpStores(
-  stores: readonly DeviceStore[],
-  paths: ResourcePaths,
-  env: Environment,
-): Promise<Pick<Launch, StoreName>> {
-  const replicated: Pick<Launch, StoreName> = {};
-  for (const store of stores) {
-    const summary = await prepareStore(store, paths.state_dir, join(libraryDir(env), 'kemari-engine'));
-    if (store.mode !== 'replicated') continue;
-    replicated[store.name] = { summary, generation: (await new DurableStore(paths).load())?.generation ?? 0 };
-  }
-  return replicated;
-}
-
-async function createLogDir(path: string): Promise<void> {
-  try {
-    await mkdir(path, { recursive: true, mode: 0o750 });
-  } catch (error) {
-    throw new AgentError('state-unusable', `${path} cannot be created: ${messageOf(error)}`, {
-      cause: error,
-    });
-  }
-}
-
-/** Fails the start early if the log cannot be created. It is private, because a console echoes its input. An existing log is left unchanged. */
-async function createConsoleLog(path: string): Promise<void> {
-  try {
-    await (await open(path, 'ax', 0o600)).close();
-  } catch (error) {
-    if (systemCodeOf(error) === 'EEXIST') return;
-    throw new AgentError('state-unusable', `the console log ${path} cannot be created: ${messageOf(error)}`, {
-      cause: error,
-    });
-  }
 }
 
 function requireRoot(): void {

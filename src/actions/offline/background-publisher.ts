@@ -5,9 +5,6 @@ import { awaitExit } from '../../common/process-identity.js';
 import { actionBudget } from '../../pacemaker/environment.js';
 import { findBackground, spawnBackground } from '../background-process.js';
 import { contextOf } from '../context.js';
-import { reportPortsAfterProbe } from '../choose-endpoints.js';
-import { answerDiskCheck } from './check-disks.js';
-import { publishStoppedState } from './publish-state.js';
 
 /** The publisher's PID file. A stopped resource has no run directory, and no resource name starts with a dot. */
 function recordOf({ resource }: ResourcePaths, env: Environment): string {
@@ -22,6 +19,12 @@ export async function spawnPublisher(paths: ResourcePaths, env: Environment): Pr
 
 /** `kemari tell-disk`: the entry point of the background publisher. */
 export async function publishStateCommand(env: Environment): Promise<number> {
+  // A start loads this module too, and must not wait for these.
+  const [{ publishStoppedState }, { reportPortsAfterProbe }, { answerDiskCheck }] = await Promise.all([
+    import('./publish-state.js'),
+    import('../choose-endpoints.js'),
+    import('./check-disks.js'),
+  ]);
   await Promise.all([
     publishStoppedState(contextOf(env).paths, env, 'probe', monotonic() + actionBudget(env)),
     reportPortsAfterProbe(env),
