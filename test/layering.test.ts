@@ -76,6 +76,39 @@ test('imports go one way', async () => {
   }
 });
 
+/** The folders of src/supervisor. Each may import only those before it, and the files at its top level import any. */
+const supervisorLayers = [
+  ...['model', 'cluster', 'process', 'freeze', 'network', 'health', 'client', 'boot'],
+  ...['instance', 'witness', 'settings', 'fencing', 'operations', '.'],
+];
+
+test('imports go one way inside the supervisor, including those of types', async () => {
+  const root = join(source, 'supervisor');
+  const upward: string[] = [];
+  for (const file of (await readdir(root, { recursive: true })).filter((one) => one.endsWith('.ts'))) {
+    expect(supervisorLayers).toContain(dirname(file));
+    for (const [, target = ''] of (await readFile(join(root, file), 'utf8')).matchAll(/ from '(\.[^']+)'/g)) {
+      const to = dirname(join(dirname(file), target));
+      if (supervisorLayers.indexOf(to) > supervisorLayers.indexOf(dirname(file)))
+        upward.push(`${file}: ${target}`);
+    }
+  }
+  expect(upward).toEqual([]);
+});
+
+test('in the supervisor, one module writes the node attributes', async () => {
+  const writers: string[] = [];
+  for (const file of (await files()).filter((one) => layerOf(one) === 'supervisor'))
+    if (/\b(set|delete)(Private|Dampened)?Attribute\b/.test(await readFile(join(source, file), 'utf8')))
+      writers.push(file);
+  // Actions use the other two while no supervisor runs.
+  expect(writers.sort()).toEqual([
+    'supervisor/boot/attributes.ts',
+    'supervisor/cluster/own-attributes.ts',
+    'supervisor/process/kill-all.ts',
+  ]);
+});
+
 /** The external modules that these files import transitively, excluding dynamic imports. */
 async function outsideModules(...entries: readonly string[]): Promise<string[]> {
   const seen = new Set<string>();

@@ -32,6 +32,7 @@ import { queryAttributes } from '../pacemaker/tools.js';
 import { parseNodeState } from '../state/attribute.js';
 import { readSettingsRecord, type SettingsRecord } from '../state/settings-record.js';
 import { ADDRESS_NAMES } from '../supervisor/settings/apply-settings.js';
+import { ClusterReader } from '../supervisor/cluster/cluster-reader.js';
 import { guestInstance, queryInstances } from '../supervisor/settings/peer-settings.js';
 import { chooseEndpoints, type Endpoints } from './choose-endpoints.js';
 import { nodeOf } from './node.js';
@@ -62,7 +63,7 @@ export async function chooseParameters(
   const configured = textsOf(env);
   const local: ParameterName[] = cib && hasRules(cib, resource) ? ['config', 'tracker'] : [];
   const guest = isRunByPacemaker(env)
-    ? guestInstance(await queryInstances(resource), await nodeOf(env))?.settings
+    ? guestInstance(await queryInstances(new ClusterReader(resource)), await nodeOf(env))?.settings
     : undefined;
   if (!guest) return { texts: configured, local };
   // The operator may have renamed the file.

@@ -126,6 +126,8 @@ export const limits = {
   liveness_valid_ms: 500,
   /** Interval of the supervisor's periodic checks. */
   tick_ms: 1_000,
+  /** Age up to which a periodic check uses the answer to another query. */
+  shared_answer_ms: 500,
   /** How long after the start of protection `kemari status --check` waits for a pair to arm. */
   arming_ms: 15_000,
   /** Wait for an idle cluster before reporting a lost replica. After that, the next monitor reports it. */

@@ -5,14 +5,14 @@ import { messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { openLog } from '../common/open-log.js';
 import { libraryDir, pathsOf, type Environment } from '../common/paths.js';
+import { ClusterReader } from './cluster/cluster-reader.js';
+import { Store } from './model/store.js';
 import { OwnAttributes } from './cluster/own-attributes.js';
 import { DurableStore } from '../state/durable-state.js';
 import { readLaunch, readSpec } from '../state/launch.js';
 import { StateStore } from '../state/store.js';
 import { readProcessRecord } from '../state/process-record.js';
 import { hostSystemd, joinScope, setCpuWeight } from './process/scope.js';
-import { FileSystemFreeze } from './freeze/file-system-freeze.js';
-import { thawAttributes } from './freeze/thaw-reminder.js';
 import { serve } from './server.js';
 import { Supervisor } from './supervisor.js';
 import { Syslog } from './syslog.js';
@@ -40,19 +40,15 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
     { level: launch.log_level, base: { resource: launch.resource, pid: process.pid } },
     { write },
   );
-  const attributes = new OwnAttributes(launch, log);
-  const stateStore = new StateStore(paths, launch, new DurableStore(paths), log);
-  const fileSystems = new FileSystemFreeze({
-    socket: async () => (await readSpec(paths)).machine.guest_agent?.socket,
-    reminder: thawAttributes(launch),
-    log,
-  });
+  const [store, cluster] = [new Store(), new ClusterReader(launch.resource)];
   const supervisor = new Supervisor({
     launch,
     paths,
     engine_executable: join(libraryDir(env), 'kemari-engine'),
-    stateStore,
-    attributes,
+    stateStore: new StateStore(paths, launch, new DurableStore(paths), log),
+    store,
+    cluster,
+    attributes: new OwnAttributes(launch, cluster, log),
     log,
   });
   process.on('warning', (warning) => {
@@ -85,7 +81,7 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
   let exit: () => void;
   const stopped = new Promise<void>((resolve, reject) => {
     exit = resolve;
-    serve(paths.supervisor_socket, { supervisor, fileSystems }, log, resolve).then(() => {
+    serve(paths.supervisor_socket, supervisor, log, resolve).then(() => {
       log.info({ node: launch.node }, 'supervisor started');
       if (!attached) void supervisor.boot();
     }, reject);
@@ -93,21 +89,16 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
   // A signal to this process alone leaves the instance running. The engine then starts another supervisor.
   process.on('SIGTERM', () => {
     void sleep(limits.sigterm_spread_ms)
-      .then(() => supervisor.checkSigterm())
+      .then(() => supervisor.sigterm.check())
       .then(exit);
   });
-  const ticker = setInterval(() => {
-    void supervisor.checkSigterm().then((hasStopped) => {
+  store.on('tick', () => {
+    void supervisor.sigterm.check().then((hasStopped) => {
       if (hasStopped) exit();
     });
-    supervisor.tick();
-    fileSystems.tick(stateStore.durable?.role === 'primary');
     void syslog.flush();
-  }, limits.tick_ms);
-  const verifier = setInterval(() => void attributes.verifyNext(), limits.verify_ms);
+  });
   await stopped;
-  clearInterval(ticker);
-  clearInterval(verifier);
   // Allow time to send the reply to `stop`.
   await Promise.all([sleep(limits.poll_ms), syslog.flush()]);
   return 0;

@@ -5,26 +5,19 @@ import * as v from 'valibot';
 import { AgentError, messageOf, quote, toAgentError } from '../common/error.js';
 import { lineSplitter } from '../common/line-channel.js';
 import { parseLine } from '../common/message.js';
-import { supervisorRequest, type SupervisorRequest } from './client/protocol.js';
-import { requireFreezable, type FileSystemFreeze } from './freeze/file-system-freeze.js';
+import { supervisorRequest } from './client/protocol.js';
 import type { Supervisor } from './supervisor.js';
-
-/** The objects that execute requests. */
-export interface Handlers {
-  readonly supervisor: Supervisor;
-  readonly fileSystems: FileSystemFreeze;
-}
 
 /** Listens on supervisor.sock. This process holds the lock, so an existing socket file is stale. */
 export async function serve(
   path: string,
-  handlers: Handlers,
+  supervisor: Supervisor,
   log: Logger,
   onStopped: () => void,
 ): Promise<Server> {
   await rm(path, { force: true });
   const server = createServer((socket) => {
-    handleConnection(socket, handlers, log, onStopped);
+    handleConnection(socket, supervisor, log, onStopped);
   });
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject);
@@ -34,7 +27,7 @@ export async function serve(
   return server;
 }
 
-function handleConnection(socket: Socket, handlers: Handlers, log: Logger, onStopped: () => void): void {
+function handleConnection(socket: Socket, supervisor: Supervisor, log: Logger, onStopped: () => void): void {
   // A request completes even if its client disconnects.
   socket.on('error', () => undefined);
   const answer = (body: Record<string, unknown>, after?: () => void) => {
@@ -53,7 +46,7 @@ function handleConnection(socket: Socket, handlers: Handlers, log: Logger, onSto
           return;
         }
         const { id, command } = request.output;
-        void perform(handlers, request.output).then(
+        void supervisor.perform(request.output).then(
           (ok) => {
             // Exit after a stop even if the client has disconnected.
             if (command === 'stop') onStopped();
@@ -72,57 +65,4 @@ function handleConnection(socket: Socket, handlers: Handlers, log: Logger, onSto
       },
     ),
   );
-}
-
-async function perform(
-  { supervisor, fileSystems }: Handlers,
-  request: SupervisorRequest,
-): Promise<Record<string, unknown>> {
-  switch (request.command) {
-    case 'ping':
-      return {};
-    case 'status':
-      if (request.probe) await supervisor.republish();
-      return { ...(await supervisor.status()) };
-    case 'promote':
-      return { promoted: await supervisor.promote(request.timeout_ms) };
-    case 'demote':
-      await supervisor.demote(request.timeout_ms, request.shutdown_ms, request.shutdown_mode ?? 'acpi');
-      return {};
-    case 'force-boot':
-      await supervisor.forceBoot();
-      return {};
-    case 'disarm':
-      return { was_bound: await supervisor.disarm(request.force) };
-    case 'discard-replica':
-      await supervisor.discardReplica();
-      return {};
-    case 'fencing':
-      return { ...(await supervisor.fencing()) };
-    case 'freeze':
-      requireFreezable((await supervisor.status()).engine);
-      return { count: await fileSystems.freeze() };
-    case 'thaw':
-      return { was_frozen: await fileSystems.thaw() };
-    case 'check':
-      await supervisor.check(request.timeout_ms);
-      return {};
-    case 'health':
-      supervisor.noteHealth(request.sick);
-      return {};
-    case 'host':
-      supervisor.noteHost(request.trouble);
-      return {};
-    case 'apply-parameters':
-      return { rejection: (await supervisor.applyParameters()) ?? null };
-    case 'unheeded':
-      supervisor.noteReloadError(request.why);
-      return {};
-    case 'reload':
-      await supervisor.reload(request.tuning, request.log_level);
-      return {};
-    case 'stop':
-      await supervisor.stop(request.shutdown_ms, request.shutdown_mode ?? 'acpi');
-      return {};
-  }
 }

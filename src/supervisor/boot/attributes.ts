@@ -20,8 +20,12 @@ export class JsonAttribute<Value> {
 
   /** The valid values, by node. Empty if the query fails. */
   async query(resource: string): Promise<ReadonlyMap<string, Value>> {
+    return this.parse(await queryAttributes(attributeName(this.#key, resource)));
+  }
+
+  parse(values: ReadonlyMap<string, string>): ReadonlyMap<string, Value> {
     const found = new Map<string, Value>();
-    for (const [node, text] of await queryAttributes(attributeName(this.#key, resource))) {
+    for (const [node, text] of values) {
       const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), this.#schema), text);
       if (parsed.success) found.set(node, parsed.output);
     }

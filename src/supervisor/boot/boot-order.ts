@@ -3,8 +3,8 @@ import { monotonic } from '../../common/clock.js';
 import { limits } from '../../common/limits.js';
 import type { ResourcePaths } from '../../common/paths.js';
 import type { ClusterStatus } from '../../pacemaker/cluster-status.js';
-import { clusterStatus } from '../../pacemaker/tools.js';
 import { valuesInEffect } from '../cluster/values-in-effect.js';
+import type { ClusterReader } from '../cluster/cluster-reader.js';
 
 /** Whether Pacemaker has completed the VM's promotion, and has no reason to undo it. Pure. */
 export function isUp({ vms, instances, nodes }: ClusterStatus, resource: string): boolean {
@@ -16,22 +16,20 @@ export function isUp({ vms, instances, nodes }: ClusterStatus, resource: string)
 
 export class BootOrder {
   readonly #paths: ResourcePaths;
-  readonly #readCluster: () => Promise<ClusterStatus>;
+  readonly #cluster: Pick<ClusterReader, 'status'>;
   /** When each VM was last seen up. */
   readonly #upAt = new Map<string, number>();
-  #queriedAt = -Infinity;
 
-  constructor(paths: ResourcePaths, readCluster = clusterStatus) {
+  constructor(paths: ResourcePaths, cluster: Pick<ClusterReader, 'status'>) {
     this.#paths = paths;
-    this.#readCluster = readCluster;
+    this.#cluster = cluster;
   }
 
   /** Names a VM for which a cold start must wait. Never throws. */
   async awaited(): Promise<string | undefined> {
     const { boot_after } = await valuesInEffect(this.#paths, 'boot_after');
-    if (boot_after.length > 0 && monotonic() - this.#queriedAt >= limits.boot_order_poll_ms) {
-      const cluster = await this.#readCluster().catch(() => undefined);
-      this.#queriedAt = monotonic();
+    if (boot_after.length > 0) {
+      const cluster = await this.#cluster.status(limits.boot_order_poll_ms).catch(() => undefined);
       for (const name of boot_after) if (cluster && isUp(cluster, name)) this.#upAt.set(name, monotonic());
     }
     return boot_after.find(

@@ -1,23 +1,19 @@
 import { basename } from 'node:path';
-import { attributeName } from '../../common/node-attributes.js';
 import { monotonic } from '../../common/clock.js';
 import type { GenerationRange } from '../../common/era.js';
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { Candidate } from '../../config/candidate.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
-import { queryAttributes } from '../../pacemaker/tools.js';
-import type { NodeStates } from '../../state/attribute.js';
+import { parseNodeState, type NodeStates } from '../../state/attribute.js';
 import { findReplacedDisk, recordLineages } from '../../state/disk-lineage.js';
 import type { DurableState } from '../../state/durable-state.js';
 import { hasCandidate } from '../../state/durable-transition.js';
 import { isForced, readForcedBoot, writeForcedBoot, type ForcedBoot } from '../../state/forced-boot.js';
 import { permitConfiguredDisks, revokePermit } from '../../state/overwrite-permit.js';
 import { readSpec } from '../../state/launch.js';
-import type { OwnAttributes } from '../cluster/own-attributes.js';
 import type { BootEvidence } from '../../fencing/promotion/evidence.js';
 import type { EngineSession } from '../process/engine-session.js';
-import type { LocalEngineParts } from '../instance/local-engine.js';
 import { advise } from './advise.js';
 import { candidateAttribute, forcedBootAttribute } from './attributes.js';
 import { BootOrder } from './boot-order.js';
@@ -32,19 +28,19 @@ import {
 import { decideRejoin, hasReplicas, peerInLaterEra, type Rejoin } from './decide-rejoin.js';
 import { hasIntactPeer } from './decide-replaced.js';
 import { LocalCandidate } from './local-candidate.js';
+import type { SupervisorParts } from '../cluster/parts.js';
 
 /**
  * Collects and publishes the facts about the disks that generations do not cover: the candidates of a first start, a
  * forced boot, an unfinished restore and a replaced disk. It tells the engine which primaries may overwrite the local disks.
  */
 export class BootWatch {
-  readonly #parts: LocalEngineParts;
+  readonly #parts: SupervisorParts;
   readonly #local: LocalCandidate;
   readonly #order: BootOrder;
-  readonly #attributes: OwnAttributes['of'];
   /** Null until forced-boot.json has been read. */
   #record: ForcedBoot | undefined | null = null;
-  #peers: NodeStates = new Map();
+  #peers: NodeStates;
   #candidates: ReadonlyMap<string, Candidate> = new Map();
   #records: readonly ForcedBoot[] = [];
   #inconsistent: ReadonlySet<string> = new Set();
@@ -55,12 +51,17 @@ export class BootWatch {
   #hasPermitted = false;
   #advice: { readonly text: string | null; readonly since: number } = { text: null, since: 0 };
 
-  constructor(parts: LocalEngineParts & { readonly attributes: OwnAttributes }) {
-    const { log, paths } = parts;
+  constructor(parts: SupervisorParts) {
+    const { launch, log, paths, cluster } = parts;
     this.#parts = parts;
     this.#local = new LocalCandidate(paths, log);
-    this.#order = new BootOrder(paths);
-    this.#attributes = parts.attributes.of;
+    this.#order = new BootOrder(paths, cluster);
+    this.#peers = new Map(launch.peers.map((node) => [node, undefined]));
+  }
+
+  /** The peers' states at the last `query`. */
+  get peers(): NodeStates {
+    return this.#peers;
   }
 
   /** The input to the cold-start decision, as of the last `query`. */
@@ -77,12 +78,14 @@ export class BootWatch {
   }
 
   /**
-   * Runs while the engine is empty, after each query of the peers' states. Queries only what that state needs.
-   * Never throws.
+   * Runs while the engine is empty. Reads the peers' states, and then only what those states need. Never throws.
+   * @returns whether the queries worked, as shown by the presence of this node's own attributes
    */
-  async query(peers: NodeStates): Promise<void> {
-    const { launch, stateStore, paths } = this.#parts;
-    const { resource, node: me } = launch;
+  async query(max_age_ms = 0): Promise<boolean> {
+    const { launch, stateStore, paths, cluster } = this.#parts;
+    const { node: me } = launch;
+    const states = await cluster.attribute('node_state', max_age_ms);
+    const peers = new Map(launch.peers.map((node) => [node, parseNodeState(states.get(node))]));
     const durable = stateStore.known();
     const hasGuestRun = !isFirstStart({ durable, peer_disks: peers });
     const isCandidate = hasCandidate(durable) && (!hasGuestRun || launch.copies === 'written');
@@ -94,9 +97,9 @@ export class BootWatch {
       launch.boot_elsewhere && ![...peers.values()].some((one) => one?.role === 'primary');
     const none = new Map<string, never>();
     const [candidates, records, inconsistent] = await Promise.all([
-      hasDisks ? candidateAttribute.query(resource) : none,
-      mayHaveDiverged || (hasDisks && hasGuestRun) ? forcedBootAttribute.query(resource) : none,
-      mayBootElsewhere ? queryAttributes(attributeName('inconsistency', resource)) : none,
+      hasDisks ? cluster.attribute('candidate').then((values) => candidateAttribute.parse(values)) : none,
+      mayHaveDiverged || (hasDisks && hasGuestRun) ? cluster.attribute('forced_boot') : none,
+      mayBootElsewhere ? cluster.attribute('inconsistency') : none,
     ]);
     if (this.#record === null) this.#setRecord(await readForcedBoot(paths));
     this.#obstacles = await this.#findObstacles(durable, peers);
@@ -104,13 +107,13 @@ export class BootWatch {
     // This node's own attribute proves that the query worked.
     this.#isCompared = own !== undefined && (!hasDisks || candidates.has(me));
     this.#candidates = hasDisks ? new Map([...candidates, [me, own]]) : none;
-    this.#records = [...records.values()];
+    this.#records = [...forcedBootAttribute.parse(records).values()];
     this.#inconsistent = new Set(inconsistent.keys());
-    if (!hasDisks || !lacksDigests(own)) return;
     // A node that has run the guest computes no more digests.
     const isComparable = ([node, other]: [string, Candidate]) =>
-      node !== me && needsDigests(own, other) && !(hasGuestRun && lacksDigests(other));
-    if ([...candidates].some(isComparable)) this.#local.digest();
+      hasDisks && node !== me && needsDigests(own, other) && !(hasGuestRun && lacksDigests(other));
+    if (hasDisks && lacksDigests(own) && [...candidates].some(isComparable)) this.#local.digest();
+    return states.has(me) && !this.evidence.is_uncompared;
   }
 
   async #findObstacles({ generation }: DurableState, peers: NodeStates) {
@@ -121,7 +124,7 @@ export class BootWatch {
     this.#publishReplaced(replaced);
     if (isHeld) return {};
     const keys = replaced === undefined ? [] : (['inconsistency', 'replaced'] as const);
-    const marked = await Promise.all(keys.map((key) => queryAttributes(attributeName(key, launch.resource))));
+    const marked = await Promise.all(keys.map((key) => this.#parts.cluster.attribute(key)));
     const unusable = new Set(marked.flatMap((values) => [...values.keys()]));
     return {
       replaced_disk: hasIntactPeer(peers, unusable) ? replaced : undefined,
@@ -130,7 +133,7 @@ export class BootWatch {
   }
 
   #publishReplaced(disk: string | undefined): void {
-    if (this.#parts.launch.copies !== 'none') this.#attributes.replaced.want(disk ?? null);
+    if (this.#parts.launch.copies !== 'none') this.#parts.store.update({ replaced: disk ?? null });
   }
 
   /** The disks are the guest's while it runs here, and while its replica is complete. */
@@ -146,14 +149,14 @@ export class BootWatch {
     await this.#local.inspect();
     const { current } = this.#local;
     if (!current || current.length === 0) return current;
-    this.#attributes.candidate.want(JSON.stringify(current));
-    await this.#attributes.candidate.settle(limits.cluster_tool_ms);
+    this.#parts.store.update({ candidate: JSON.stringify(current) });
+    await this.#parts.attributes.settle(['candidate']);
     return current;
   }
 
   #setRecord(record: ForcedBoot | undefined): void {
     this.#record = record;
-    if (record) this.#attributes.forced_boot.want(JSON.stringify(record));
+    if (record) this.#parts.store.update({ forced_boot: JSON.stringify(record) });
   }
 
   /**
@@ -232,11 +235,11 @@ export class BootWatch {
   #advise(advice: ReturnType<typeof advise>): void {
     const text = advice ? JSON.stringify(advice) : null;
     if (text !== this.#advice.text) this.#advice = { text, since: monotonic() };
-    const attribute = this.#attributes.advice;
-    if (!advice) attribute.want(null);
-    else if (text !== attribute.wanted && monotonic() - this.#advice.since >= limits.peer_states_ms) {
-      this.#parts.log.warn(`${advice.reason}. Next step: ${advice.next_step}`);
-      attribute.want(text);
+    const { store, log } = this.#parts;
+    if (!advice) store.update({ advice: null });
+    else if (text !== store.model.advice && monotonic() - this.#advice.since >= limits.peer_states_ms) {
+      log.warn(`${advice.reason}. Next step: ${advice.next_step}`);
+      store.update({ advice: text });
     }
   }
 
@@ -257,14 +260,10 @@ export class BootWatch {
     log.warn({ generation: record.generation }, 'kemari force-boot has chosen the disks of this node');
   }
 
-  /** Withdraws the advice, and a permit that would not notice a later change of the disks. Never throws. */
+  /** Withdraws a permit that would not notice a later change of the disks. Never throws. */
   async stop(): Promise<void> {
     this.#local.cancel();
-    const { advice, replaced } = this.#attributes;
-    advice.want(null);
-    this.#publishReplaced(undefined);
     if (this.#hasPermitted) await this.#revokePermits().catch(() => undefined);
-    await Promise.all([advice, replaced].map((attribute) => attribute.settle(limits.cluster_tool_ms)));
   }
 
   #firstStart(durable: DurableState) {

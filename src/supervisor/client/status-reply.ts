@@ -3,9 +3,8 @@ import type { ReportedEngineStatus } from '../../engine/messages.js';
 import type { NodeState } from '../../state/attribute.js';
 import type { DurableState } from '../../state/durable-state.js';
 import type { WitnessStatus } from '../../state/witness-attribute.js';
-import type { Readiness } from '../model/status-attribute.js';
+import type { Phase, Readiness } from '../model/status-attribute.js';
 import type { DatedCondition } from '../model/condition.js';
-import type { Phase } from '../health/decide-monitor.js';
 import type { Flow } from '../health/output-flow.js';
 
 /** The supervisor's reply to `status`. `kemari status --json` prints these fields, so their names are public. */

@@ -3,9 +3,9 @@ import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 
 export interface AttributeWriter {
-  read(): Promise<string | undefined>;
-  set(value: string): Promise<void>;
-  remove(): Promise<void>;
+  read(max_age_ms: number): Promise<string | undefined>;
+  /** Null deletes the attribute. */
+  write(value: string | null): Promise<void>;
 }
 
 /**
@@ -20,8 +20,6 @@ export class AttributeReconciler {
   /** Undefined if unknown, for example at startup, when an earlier supervisor may have left a value. */
   #written: string | null | undefined;
   #work: Promise<void> | undefined;
-  /** The attribute must be deleted once before it is set again. */
-  #renewing = false;
 
   constructor(writer: AttributeWriter, onError: (message: string) => void) {
     this.#writer = writer;
@@ -38,16 +36,8 @@ export class AttributeReconciler {
   }
 
   want(value: string | null): void {
-    if (value !== this.#wanted) this.#renewing = false;
     this.#wanted = value;
     if (this.#written !== value) this.#work ??= this.#reconcile();
-  }
-
-  /** Deletes and restores the value, which makes Pacemaker run its scheduler again. */
-  renew(): void {
-    if (this.wanted === null) return;
-    this.#renewing = true;
-    this.#work ??= this.#reconcile();
   }
 
   /**
@@ -55,9 +45,9 @@ export class AttributeReconciler {
    * even if the resource keeps running (maintenance mode, Pacemaker restart).
    * @returns false if the attribute had to be rewritten
    */
-  async verify(): Promise<boolean> {
+  async verify(max_age_ms = 0): Promise<boolean> {
     if (this.#work || this.#wanted === undefined) return true;
-    const found = (await this.#writer.read()) ?? null;
+    const found = (await this.#writer.read(max_age_ms)) ?? null;
     if (found === this.#wanted) return true;
     this.#written = undefined;
     this.want(this.#wanted);
@@ -75,12 +65,11 @@ export class AttributeReconciler {
   }
 
   async #reconcile(): Promise<void> {
-    while (this.#renewing || this.#written !== this.#wanted) {
-      const value = this.#renewing ? null : (this.#wanted ?? null);
+    while (this.#written !== this.#wanted) {
+      const value = this.wanted;
       try {
-        await (value === null ? this.#writer.remove() : this.#writer.set(value));
+        await this.#writer.write(value);
         this.#written = value;
-        if (value === null) this.#renewing = false;
       } catch (error) {
         // The write may have taken effect despite the error.
         this.#written = undefined;
@@ -89,28 +78,5 @@ export class AttributeReconciler {
       }
     }
     this.#work = undefined;
-  }
-}
-
-/**
- * Verifies one attribute per call, because each query spawns a process. Every second call checks the promotion score.
- * Attributes disappear together, so one mismatch triggers a check of all.
- */
-export class AttributeVerifier {
-  readonly #reconcilers: readonly [score: AttributeReconciler, ...others: AttributeReconciler[]];
-  #turn = 0;
-
-  constructor(score: AttributeReconciler, ...others: AttributeReconciler[]) {
-    this.#reconcilers = [score, ...others];
-  }
-
-  async next(): Promise<void> {
-    const [score, ...others] = this.#reconcilers;
-    const turn = this.#turn++;
-    const one = turn % 2 === 0 ? score : (others[((turn - 1) / 2) % others.length] ?? score);
-    if (await one.verify()) return;
-    await Promise.all(
-      this.#reconcilers.filter((reconciler) => reconciler !== one).map((reconciler) => reconciler.verify()),
-    );
   }
 }

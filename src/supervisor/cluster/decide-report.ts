@@ -1,6 +1,6 @@
 import { IDLE } from '../../pacemaker/report-failure.js';
 import { limits } from '../../common/limits.js';
-import type { Phase } from '../health/decide-monitor.js';
+import type { Phase } from '../model/status-attribute.js';
 
 export interface ReportEvidence {
   readonly phase: Phase;

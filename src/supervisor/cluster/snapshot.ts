@@ -1,4 +1,3 @@
-import { attributeName } from '../../common/node-attributes.js';
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
@@ -6,9 +5,10 @@ import type { Watch } from '../../fencing/decide-watch.js';
 import type { Evidence, PeerEvidence } from '../../fencing/evidence.js';
 import { parseToken, type OutdateToken, type OutdateTokens } from '../../fencing/outdate-token.js';
 import { clusterView } from '../../pacemaker/dc-query.js';
-import { hasQuorum, queryAttributes } from '../../pacemaker/tools.js';
+import { hasQuorum } from '../../pacemaker/tools.js';
 import { parseNodeState } from '../../state/attribute.js';
-import type { Launch } from '../../state/launch.js';
+import type { ClusterReader } from './cluster-reader.js';
+import type { SupervisorParts } from './parts.js';
 
 /** The queried part of the cluster state. */
 export type ClusterSnapshot = Pick<
@@ -36,11 +36,11 @@ export interface QueryTimeouts {
  * `others` covers everything except outdate requests and acknowledgements.
  */
 export async function queryCluster(
-  { resource, node, peers }: Pick<Launch, 'resource' | 'node' | 'peers'>,
+  { launch: { resource, node, peers }, cluster: reader }: SupervisorParts,
   watch: Watch | 'others',
   { dc_ms = limits.cluster_tool_ms, max_ms = limits.cluster_tool_ms }: QueryTimeouts = {},
 ): Promise<ClusterSnapshot> {
-  if (watch === 'requests') return await queryRequests(resource);
+  if (watch === 'requests') return { ...NO_SNAPSHOT, ...(await queryRequests(reader)) };
   const began = monotonic();
   const [view, members] = await Promise.all([
     watch === 'everything' || watch === 'others'
@@ -49,48 +49,44 @@ export async function queryCluster(
           (error: unknown) => ({ cluster: undefined, cluster_error: messageOf(error) }),
         )
       : { cluster: undefined },
-    queryMembers(resource, watch),
+    queryMembers(reader, watch),
   ]);
   // Quorum and the node attributes must not grow old while a slow CIB query runs.
   const isOld = view.cluster !== undefined && monotonic() - began > limits.cluster_tool_ms;
-  return { ...view, ...(isOld ? await queryMembers(resource, watch) : members) };
+  return { ...view, ...(isOld ? await queryMembers(reader, watch) : members) };
 }
 
 /** The evidence that does not come from the CIB. */
 async function queryMembers(
-  resource: string,
+  reader: ClusterReader,
   watch: Watch | 'others',
 ): Promise<Omit<ClusterSnapshot, 'cluster' | 'cluster_error'>> {
-  const needsRequests = watch === 'everything';
-  const [quorate, requests, acks, others] = await Promise.all([
+  const [quorate, { requests, acks }, others] = await Promise.all([
     hasQuorum(),
-    needsRequests ? queryTokens(attributeName('outdate_request', resource)) : new Map<string, never>(),
-    needsRequests ? queryTokens(attributeName('outdated', resource)) : new Map<string, never>(),
-    needsRequests || watch === 'others' ? queryNodeStates(resource) : new Map<string, never>(),
+    watch === 'everything' ? queryRequests(reader) : NO_SNAPSHOT,
+    watch === 'quorum' ? NO_SNAPSHOT.others : queryNodeStates(reader),
   ]);
   return { quorate, requests, acks, others };
 }
 
-/** A secondary without a replica polls this once a second. It needs the acknowledgements only if there is a request. */
-async function queryRequests(resource: string): Promise<ClusterSnapshot> {
-  const requests = await queryTokens(attributeName('outdate_request', resource));
-  const acks =
-    requests.size > 0 ? await queryTokens(attributeName('outdated', resource)) : new Map<string, never>();
-  return { ...NO_SNAPSHOT, requests, acks };
+/** The acknowledgements matter only if there is a request. */
+async function queryRequests(reader: ClusterReader): Promise<Pick<ClusterSnapshot, 'requests' | 'acks'>> {
+  const requests = parseTokens(await reader.attribute('outdate_request'));
+  return { requests, acks: requests.size > 0 ? parseTokens(await reader.attribute('outdated')) : requests };
 }
 
-async function queryTokens(attribute: string): Promise<OutdateTokens> {
+function parseTokens(values: ReadonlyMap<string, string>): OutdateTokens {
   const found = new Map<string, OutdateToken>();
-  for (const [node, text] of await queryAttributes(attribute)) {
+  for (const [node, text] of values) {
     const token = parseToken(text);
     if (token) found.set(node, token);
   }
   return found;
 }
 
-async function queryNodeStates(resource: string): Promise<Evidence['others']> {
+async function queryNodeStates(reader: ClusterReader): Promise<Evidence['others']> {
   const found = new Map<string, PeerEvidence>();
-  for (const [node, text] of await queryAttributes(attributeName('node_state', resource))) {
+  for (const [node, text] of await reader.attribute('node_state')) {
     const state = parseNodeState(text);
     if (!state) continue;
     const { role, generation, sync } = state;

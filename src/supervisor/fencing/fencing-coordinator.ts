@@ -1,6 +1,4 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Logger } from 'pino';
-import { attributeName } from '../../common/node-attributes.js';
 import { monotonic } from '../../common/clock.js';
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
@@ -30,14 +28,13 @@ import { formatToken } from '../../fencing/outdate-token.js';
 import { placeConstraint, removeConstraint } from '../../pacemaker/update-constraint.js';
 import { mayContinueEarly } from '../../fencing/witness-rules.js';
 import { checkNodeResponds, clusterView } from '../../pacemaker/dc-query.js';
-import { fencingRecords, setPrivateAttribute } from '../../pacemaker/tools.js';
+import { fencingRecords } from '../../pacemaker/tools.js';
 import { runUnprotected, type UnprotectedParameters } from './run-unprotected.js';
-import type { Launch } from '../../state/launch.js';
-import type { StateStore } from '../../state/store.js';
 import { NO_SNAPSHOT, queryCluster, type ClusterSnapshot } from '../cluster/snapshot.js';
 import type { ResourceState } from '../instance/resource-state.js';
 import type { WitnessCoordinator } from '../witness/witness-coordinator.js';
 import { dateFencings, engineEvidence } from './engine-evidence.js';
+import type { SupervisorParts } from '../cluster/parts.js';
 
 interface Explanation {
   readonly seen: readonly string[];
@@ -59,45 +56,32 @@ type Clearance = Exclude<
 export const CONSTRAINT_UNVERIFIED =
   'the new fencing constraint is not verified yet: increase the promote timeout';
 
-/** When to run the next step: immediately, after a delay, or at the next `watch` call. */
+/** When to run the next step: immediately, after a delay, or on the next request. */
 type Pace = 'again' | 'later' | 'rest';
 
 /**
- * Executes the decisions of src/fencing in a loop: query, decide, act. All lasting state is in the CIB, node
+ * Executes the decisions of src/fencing in steps: query, decide, act. All lasting state is in the CIB, node
  * attributes, state.json and the engine, so a restarted supervisor can continue at any step.
  */
 export class FencingCoordinator {
-  readonly #launch: Launch;
-  readonly #stateStore: StateStore;
-  readonly #log: Logger;
+  readonly #parts: SupervisorParts;
   readonly #state: ResourceState;
   readonly #witness: WitnessCoordinator;
   /** The generation in the secondary's outdate notice. */
   #outdateNotice: number | undefined;
-  #linkDownSince: number | undefined;
   /** A stale constraint or outdate request may exist. */
   #needsCleanup = true;
   /** The monotonic time of the last check that found nothing stale. */
   #cleanedAt = 0;
-  #isWatching = false;
-  #isPromoting = false;
   #lastMessage = '';
   /** The proof on which the guest runs unprotected in this generation. */
   #solo: { readonly generation: number; readonly proof: SoloProof } | undefined;
   /** The generation of the local guest that was killed because a peer took over. */
   #givenUp: number | undefined;
 
-  constructor(
-    launch: Launch,
-    stateStore: StateStore,
-    log: Logger,
-    state: ResourceState,
-    witness: WitnessCoordinator,
-  ) {
+  constructor(parts: SupervisorParts, state: ResourceState, witness: WitnessCoordinator) {
+    this.#parts = parts;
     this.#witness = witness;
-    this.#launch = launch;
-    this.#stateStore = stateStore;
-    this.#log = log;
     this.#state = state;
   }
 
@@ -115,24 +99,17 @@ export class FencingCoordinator {
     return this.#watchOf(status) !== 'nothing';
   }
 
-  /** Runs fencing steps until none is left. Returns immediately if the loop is already running. Never throws. */
-  async watch(): Promise<void> {
-    if (this.#isWatching) return;
-    this.#isWatching = true;
+  /** Runs fencing steps until none is left, or one has to wait. */
+  async runSteps(): Promise<void> {
+    let pace: Pace = 'again';
     try {
-      for (let steps = 0; ; steps += 1) {
-        const pace = await this.#step();
-        if (pace === 'rest') return;
-        if (pace === 'later' || steps % limits.fencing_steps === limits.fencing_steps - 1)
-          await sleep(
-            this.#link_down_ms < limits.fencing_fast_poll_for_ms ? limits.fencing_poll_ms : limits.tick_ms,
-          );
+      for (let steps = 0; pace === 'again' && steps < limits.fencing_steps; steps += 1) {
+        // If the engine does not answer, the next tick retries.
+        pace = 'rest';
+        pace = await this.#step();
       }
-    } catch (error) {
-      // The next tick retries.
-      this.#log.debug({ error: messageOf(error) }, 'fencing step skipped: failed to read the engine status');
     } finally {
-      this.#isWatching = false;
+      this.#parts.store.update({ fencing: pace === 'rest' ? undefined : 'waiting' });
     }
   }
 
@@ -157,12 +134,12 @@ export class FencingCoordinator {
       throw error;
     });
     const [snapshot, fencings] = await Promise.all([
-      queryCluster(this.#launch, 'everything'),
+      queryCluster(this.#parts, 'everything'),
       fencingRecords(),
     ]);
     const evidence = this.#evidence(status, snapshot);
     const decision = decide(evidence);
-    const { resource, node } = this.#launch;
+    const { resource, node } = this.#parts.launch;
     const proof = this.#solo?.generation === status?.generation ? this.#solo?.proof : undefined;
     const seen = explainEvidence(evidence, fencings);
     // On a secondary, the operator wants to know what blocks a promotion.
@@ -176,20 +153,10 @@ export class FencingCoordinator {
     return { seen, next, outcome, prospect: expectedOutcome(decision) ?? null };
   }
 
-  /** Runs a promotion and protects its constraint from cleanup meanwhile. */
-  async duringPromotion<Result>(promotion: () => Promise<Result>): Promise<Result> {
-    this.#isPromoting = true;
-    try {
-      return await promotion();
-    } finally {
-      this.#isPromoting = false;
-    }
-  }
-
   /** Decides whether the replica may be promoted. The cluster query must have started after the promote request. */
   async checkPromotion(status: EngineStatus, snapshot: Promise<ClusterSnapshot>): Promise<Clearance> {
     return await this.#ensureConstraint(
-      clearHotPromotion(this.#evidence(status, await snapshot), this.#launch.resource),
+      clearHotPromotion(this.#evidence(status, await snapshot), this.#parts.launch.resource),
     );
   }
 
@@ -200,15 +167,15 @@ export class FencingCoordinator {
     snapshot: Promise<ClusterSnapshot>,
   ): Promise<Clearance> {
     const evidence = this.#evidence(status, await snapshot);
-    return await this.#ensureConstraint(clearColdStart(evidence, this.#launch.resource, generation));
+    return await this.#ensureConstraint(clearColdStart(evidence, this.#parts.launch.resource, generation));
   }
 
   /** Whether a promote would still have to wait for another node. Changes nothing. */
   async isPromotionBlocked(): Promise<boolean> {
     const status = await this.#state.engineStatus();
     if (status?.role !== 'secondary') return false;
-    const evidence = this.#evidence(status, await queryCluster(this.#launch, 'others'));
-    return isStillBlocked(evidence, this.#launch.resource);
+    const evidence = this.#evidence(status, await queryCluster(this.#parts, 'others'));
+    return isStillBlocked(evidence, this.#parts.launch.resource);
   }
 
   /** Creates the constraint if needed. The caller must then retry with new evidence. */
@@ -232,7 +199,7 @@ export class FencingCoordinator {
       tries += 1
     ) {
       await sleep(limits.tick_ms);
-      seen = await queryCluster(this.#launch, 'others');
+      seen = await queryCluster(this.#parts, 'others');
     }
   }
 
@@ -249,25 +216,22 @@ export class FencingCoordinator {
   }
 
   async #replaceConstraint({ stale, constraint, target }: Replacement): Promise<void> {
-    const { resource } = this.#launch;
+    const { resource } = this.#parts.launch;
     await removeConstraint(resource, stale);
     await placeConstraint(resource, target, constraint);
   }
 
   /** Whether the switchover target is fenced or about to be fenced. */
   async isTargetLost(secondary: string): Promise<boolean> {
-    const { resource, node } = this.#launch;
+    const { resource, node } = this.#parts.launch;
     const cluster = await clusterView(resource, node, limits.dc_initial_ms).catch(() => undefined);
     return cluster !== undefined && isLost(cluster, secondary);
   }
 
-  get #link_down_ms(): number {
-    return this.#linkDownSince === undefined ? 0 : monotonic() - this.#linkDownSince;
-  }
-
   #watchOf(status: EngineStatus | undefined): Watch {
-    if (status && (!status.peer.connected || status.peer.silent)) this.#linkDownSince ??= monotonic();
-    else this.#linkDownSince = undefined;
+    const { store } = this.#parts;
+    const isDown = status && (!status.peer.connected || status.peer.silent);
+    store.update({ link_down_at: isDown ? (store.model.link_down_at ?? monotonic()) : undefined });
     // An earlier outdate notice does not apply to a new replica.
     if (status?.state === 'protected' && status.peer.connected) this.#outdateNotice = undefined;
     // A node without a guest periodically checks for an orphaned constraint that bans it.
@@ -275,9 +239,7 @@ export class FencingCoordinator {
     if (isBarred || (status?.role === 'primary' && status.state !== 'protected')) this.#needsCleanup = true;
     const engine = status && { state: status.state, ...status.peer };
     const has_outdate_notice = status !== undefined && this.hasOutdateNotice(status.generation);
-    const peer_runs_guest = [...this.#state.publisher.peerStates.values()].some(
-      (one) => one?.role === 'primary',
-    );
+    const peer_runs_guest = [...this.#state.bootWatch.peers.values()].some((one) => one?.role === 'primary');
     const [needs_cleanup, awaits_promotion] = [this.#needsCleanup, this.#witness.awaitsPromotion];
     return decideWatch({ engine, has_outdate_notice, needs_cleanup, peer_runs_guest, awaits_promotion });
   }
@@ -289,7 +251,7 @@ export class FencingCoordinator {
     // A secondary discards a complete replica only on recent evidence, because it may be the last copy.
     const hasReplica = status?.role === 'secondary' && isComplete(status);
     const max_ms = hasReplica ? limits.cluster_tool_ms : limits.cluster_tool_max_ms;
-    const snapshot = await queryCluster(this.#launch, watch, { dc_ms: limits.dc_initial_ms, max_ms });
+    const snapshot = await queryCluster(this.#parts, watch, { dc_ms: limits.dc_initial_ms, max_ms });
     const evidence = this.#evidence(status, snapshot);
     const decision = decide(evidence);
     if (decision.kind === 'nothing') {
@@ -311,7 +273,7 @@ export class FencingCoordinator {
   }
 
   async #execute(decision: Decision, connections: number | undefined): Promise<void> {
-    const { resource } = this.#launch;
+    const { resource } = this.#parts.launch;
     switch (decision.kind) {
       case 'place-constraint':
         await placeConstraint(resource, decision.target, decision.constraint);
@@ -322,14 +284,14 @@ export class FencingCoordinator {
         return;
       case 'remove-constraint':
         // Never reuse a generation, even one that another node started.
-        if (decision.is_used) await this.#stateStore.noteUsed(decision.constraint.generation);
+        if (decision.is_used) await this.#parts.stateStore.noteUsed(decision.constraint.generation);
         await removeConstraint(resource, decision.constraint);
         return;
       case 'request-outdate':
-        await this.#state.outdateRequest.send(decision.request);
+        await this.#parts.attributes.send('outdate_request', formatToken(decision.request));
         return;
       case 'withdraw-request':
-        await this.#state.outdateRequest.remove();
+        await this.#parts.attributes.send('outdate_request', null);
         return;
       case 'acknowledge-outdate':
         await this.#acknowledgeRequest(decision);
@@ -350,13 +312,12 @@ export class FencingCoordinator {
   }
 
   async #acknowledgeRequest({ requester, token, last_copy }: AcknowledgeOutdate): Promise<void> {
-    const { resource, node } = this.#launch;
     // Verify that the requester is alive after reading its request. If it is dead, this replica is needed for the
     // failover.
     if (last_copy) await checkNodeResponds(requester);
     const until = last_copy ? monotonic() + limits.liveness_valid_ms : Infinity;
     await this.#state.exclusively(() => this.#outdate(token.through, until));
-    await setPrivateAttribute(attributeName('outdated', resource), node, formatToken(token));
+    await this.#parts.attributes.send('outdated', formatToken(token));
   }
 
   /** An outdate notice needs no connection count: the engine received it and checks its validity itself. */
@@ -386,24 +347,24 @@ export class FencingCoordinator {
         );
       await this.#state.requireSession().outdate(through);
     }
-    await this.#stateStore.outdate(through);
+    await this.#parts.stateStore.outdate(through);
   }
 
   async #runUnprotected(solo: UnprotectedParameters): Promise<void> {
-    if (this.#state.isStopRequested) throw new AgentError('refused', 'the guest is being shut down');
-    const parts = { stateStore: this.#stateStore, log: this.#log };
-    const run = () => runUnprotected(this.#state.requireSession(), parts, solo);
+    if (this.#parts.store.isIn('stop')) throw new AgentError('refused', 'the guest is being shut down');
+    const run = () => runUnprotected(this.#state.requireSession(), this.#parts, solo);
     const isEarly = solo.proof === 'witness';
     // A secondary that sends an outdate notice has not used the grant.
     await (solo.proof === 'farewell'
       ? run()
       : this.#witness.tickets.withGrant(isEarly ? 'early' : 'proven', run));
-    if (isEarly) this.#state.holdCibWrites(limits.cib_hold_detection_ms);
-    if (!this.#state.isDemoting) await this.#state.refresh();
+    if (isEarly) this.#parts.store.holdCibWrites(limits.cib_hold_detection_ms);
+    if (!this.#parts.store.isIn('demote')) await this.#state.refresh();
   }
 
   #evidence(status: EngineStatus | undefined, snapshot: ClusterSnapshot): Evidence {
-    const [launch, stateStore] = [this.#launch, this.#stateStore];
+    const { launch, stateStore, store } = this.#parts;
+    const { link_down_at } = store.model;
     const { generation, owner, outdated_through, sync } = stateStore.known();
     return {
       ...snapshot,
@@ -411,7 +372,7 @@ export class FencingCoordinator {
       me: launch.node,
       peers: launch.peers,
       holder: status?.peer.node ?? undefined,
-      engine: status && engineEvidence(status, this.#link_down_ms),
+      engine: status && engineEvidence(status, link_down_at === undefined ? 0 : monotonic() - link_down_at),
       durable: {
         generation,
         owner,
@@ -422,7 +383,7 @@ export class FencingCoordinator {
       outdate_notice: this.#outdateNotice,
       witness: this.#witness.evidence(status, snapshot.cluster),
       allow_unfenced: launch.allow_unfenced,
-      promoting: this.#isPromoting,
+      promoting: store.isIn('promote'),
       boot_elsewhere: launch.boot_elsewhere,
     };
   }
@@ -431,6 +392,6 @@ export class FencingCoordinator {
   #logOnce(message: string): void {
     if (message === this.#lastMessage) return;
     this.#lastMessage = message;
-    this.#log.info({ guardian: message }, 'fencing step');
+    this.#parts.log.info({ guardian: message }, 'fencing step');
   }
 }

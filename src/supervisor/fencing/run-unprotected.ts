@@ -3,7 +3,7 @@ import type { SoloProof } from '../../fencing/decide.js';
 import { PROOFS } from '../../fencing/explain.js';
 import { hasQuorum } from '../../pacemaker/tools.js';
 import type { EngineSession } from '../process/engine-session.js';
-import type { PublisherParts } from '../cluster/publisher.js';
+import type { SupervisorParts } from '../cluster/parts.js';
 
 /** The parameters for running unprotected. */
 export interface UnprotectedParameters {
@@ -20,7 +20,7 @@ export interface UnprotectedParameters {
  */
 export async function runUnprotected(
   session: EngineSession,
-  { stateStore, log }: Pick<PublisherParts, 'stateStore' | 'log'>,
+  { stateStore, log }: Pick<SupervisorParts, 'stateStore' | 'log'>,
   { generation, connections, proof }: UnprotectedParameters,
 ): Promise<void> {
   const { state, peer } = await session.status();

@@ -2,8 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { attributeName } from '../../common/node-attributes.js';
 import { AgentError } from '../../common/error.js';
-import { deletePrivateAttribute, queryAttribute, setPrivateAttribute } from '../../pacemaker/tools.js';
-import type { Launch } from '../../state/launch.js';
+import type { SupervisorParts } from '../cluster/parts.js';
 
 /** Tells the next primary, or a restarted supervisor, that the guest's file systems may be frozen. */
 export interface ThawReminder {
@@ -18,7 +17,7 @@ const CONFIRM_ATTEMPTS = 20;
 const CONFIRM_INTERVAL_MS = 100;
 
 /** Uses one private attribute for each node, because Pacemaker deletes the attributes of a failed node. */
-export function thawAttributes(launch: Launch): ThawReminder {
+export function thawAttributes({ launch, cluster, attributes }: SupervisorParts): ThawReminder {
   const { resource, node } = launch;
   const name = attributeName('thaw', resource);
   // The local node comes last. The attribute manager delivers updates in order, so its value confirms the others.
@@ -26,22 +25,20 @@ export function thawAttributes(launch: Launch): ThawReminder {
   return {
     async set() {
       const value = randomUUID();
-      for (const one of nodes()) await setPrivateAttribute(name, one, value);
+      for (const one of nodes()) await attributes.send('thaw', value, one);
       for (let attempt = 0; attempt < CONFIRM_ATTEMPTS; attempt += 1) {
-        if ((await queryAttribute(name, node)) === value) return;
+        if ((await cluster.attribute('thaw')).get(node) === value) return;
         await sleep(CONFIRM_INTERVAL_MS);
       }
       throw new AgentError('unavailable', `the cluster did not confirm the attribute ${name}`);
     },
     async isSet() {
-      if ((await queryAttribute(name, node)) !== undefined) return true;
+      if ((await cluster.attribute('thaw')).has(node)) return true;
       // A failed query looks like a missing attribute. A running instance always has a node state.
-      return (await queryAttribute(attributeName('node_state', resource), node)) === undefined
-        ? undefined
-        : false;
+      return (await cluster.attribute('node_state')).has(node) ? false : undefined;
     },
     async clear() {
-      for (const one of nodes()) await deletePrivateAttribute(name, one);
+      for (const one of nodes()) await attributes.send('thaw', null, one);
     },
   };
 }

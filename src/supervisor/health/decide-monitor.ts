@@ -3,8 +3,7 @@ import { exitCode, type ExitCode } from '../../pacemaker/exit-codes.js';
 import { limits } from '../../common/limits.js';
 import type { ReplicationState } from '../../state/durable-state.js';
 import { deriveProtection } from '../model/protection.js';
-
-export type Phase = 'starting' | 'running' | 'failed' | 'lost' | 'stopping';
+import type { Phase } from '../model/status-attribute.js';
 
 export interface MonitorEvidence {
   /** The name for the commands in a reason. */

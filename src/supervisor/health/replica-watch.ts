@@ -46,7 +46,6 @@ export class ReplicaWatch {
     undefined,
     undefined,
   ];
-  #networkProblem: string | undefined;
 
   constructor(parts: ReplicaWatchParts) {
     this.#parts = parts;
@@ -67,16 +66,6 @@ export class ReplicaWatch {
   /** What the guest would lack after a successful promotion. */
   get warning(): string | undefined {
     return this.#firstUnmet(false);
-  }
-
-  /** Why a guest would be unreachable after a failover to this node. */
-  get networkProblem(): string | undefined {
-    return this.#networkProblem;
-  }
-
-  /** Records a fault of the guest's network on this node. Null clears it. It does not prevent a failover. */
-  noteNetwork(problem: string | null): void {
-    this.#networkProblem = problem ?? undefined;
   }
 
   /** Called about once a second, and at each change of the engine's state. */

@@ -1,23 +1,21 @@
-import type { Logger } from 'pino';
-import { toAgentError, type AgentError } from '../../common/error.js';
+import { monotonic } from '../../common/clock.js';
+import { messageOf, toAgentError, type AgentError } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
-import type { ResourcePaths } from '../../common/paths.js';
 import { killAndWait, type ProcessIdentity } from '../../common/process-identity.js';
 import { cleanUpNetwork } from '../../engine/network-cleanup.js';
-import type { ReportEvidence } from '../cluster/decide-report.js';
+import { decideReport } from '../cluster/decide-report.js';
 import type { EngineSession } from '../process/engine-session.js';
-import { readSpec, type Launch } from '../../state/launch.js';
+import { readSpec } from '../../state/launch.js';
 import type { LocalEngine } from './local-engine.js';
-import { reportEngineFailure } from '../cluster/report-failure.js';
 import { lateWritesError, survivorError } from '../process/survivor-error.js';
 import { destroyXenDomains } from '../process/xen-domains.js';
 import { markAsXenGuest } from '../process/xen-marker.js';
+import type { SupervisorParts } from '../cluster/parts.js';
+import { controllerState, reportFailure } from '../../pacemaker/report-failure.js';
 
 /** Cleans up after an engine failure: kills the remaining processes and Xen domains, and reports the failure to Pacemaker. */
 export class FailureCleanup {
-  readonly #launch: Launch;
-  readonly #paths: ResourcePaths;
-  readonly #log: Logger;
+  readonly #parts: SupervisorParts;
   #survivors: readonly ProcessIdentity[] = [];
   /** SIGKILL was sent and waited for. */
   #isCleanedUp = false;
@@ -25,12 +23,9 @@ export class FailureCleanup {
   #domains: 'unchecked' | 'gone' | AgentError = 'unchecked';
   /** The failed primary has been demoted. Pacemaker must promote the peer before it sees another failure here. */
   #isDemoted = false;
-  #report: 'none' | 'due' | 'over' = 'none';
 
-  constructor(launch: Launch, paths: ResourcePaths, log: Logger) {
-    this.#paths = paths;
-    this.#launch = launch;
-    this.#log = log;
+  constructor(parts: SupervisorParts) {
+    this.#parts = parts;
   }
 
   /** All processes and Xen domains are confirmed dead. */
@@ -52,13 +47,13 @@ export class FailureCleanup {
     if (this.domainError) throw this.domainError;
     this.#domains = 'unchecked';
     // The engine reports an unreadable specification, and creates no domain.
-    const spec = await readSpec(this.#paths).catch(() => undefined);
-    if (spec?.xen) await markAsXenGuest(this.#paths.resource);
+    const spec = await readSpec(this.#parts.paths).catch(() => undefined);
+    if (spec?.xen) await markAsXenGuest(this.#parts.paths.resource);
   }
 
   /** The failure will be reported once the cluster is idle. */
   get isReportDue(): boolean {
-    return this.#report === 'due' && this.#isDemoted;
+    return typeof this.#parts.store.model.report_at === 'number' && this.#isDemoted;
   }
 
   /** Kills the processes of an engine that has no session. */
@@ -72,24 +67,24 @@ export class FailureCleanup {
     if (session) this.#survivors = await session.kill();
     this.#noteKilled();
     if (this.#survivors.length > 0)
-      this.#log.error({ survivors: this.#survivors }, 'processes outlived SIGKILL');
+      this.#parts.log.error({ survivors: this.#survivors }, 'processes outlived SIGKILL');
     await this.#destroyDomains();
   }
 
   async #destroyDomains(): Promise<void> {
     if (this.areGone) return;
     try {
-      await destroyXenDomains(this.#paths, () => this.#launch.node);
+      await destroyXenDomains(this.#parts.paths, () => this.#parts.launch.node);
       this.#domains = 'gone';
     } catch (error) {
       this.#domains = toAgentError(error, 'survivor');
-      this.#log.error(this.#domains.message);
+      this.#parts.log.error(this.#domains.message);
     }
   }
 
   /** A macvtap device still holds the guest's address on this host. Its removal must not delay the failover. */
   #noteKilled(): void {
-    if (!this.#isCleanedUp) void cleanUpNetwork(this.#paths);
+    if (!this.#isCleanedUp) void cleanUpNetwork(this.#parts.paths);
     this.#isCleanedUp = true;
   }
 
@@ -105,21 +100,37 @@ export class FailureCleanup {
     if (this.#survivors.length > 0)
       this.#survivors = await killAndWait(this.#survivors, limits.kill_ms, limits.exit_ms);
     await this.end(session);
-    if (this.#survivors.length > 0) throw survivorError(this.#launch.resource, this.#survivors);
+    if (this.#survivors.length > 0) throw survivorError(this.#parts.launch.resource, this.#survivors);
     if (this.domainError) throw this.domainError;
-    if (mayWriteLate) throw lateWritesError(this.#launch.resource);
+    if (mayWriteLate) throw lateWritesError(this.#parts.launch.resource);
     this.#isDemoted ||= wasPromoted;
   }
 
-  /**
-   * Reports the failure once, in the background. A secondary reports when it fails, and a primary after its demote.
-   * @param seen returns the current resource state
-   */
-  report(seen: () => Pick<ReportEvidence, 'phase' | 'was_promoted'>): void {
-    if (this.#report !== 'none' || seen().was_promoted) return;
-    this.#report = 'due';
-    void reportEngineFailure({ launch: this.#launch, log: this.#log, seen }).finally(() => {
-      this.#report = 'over';
-    });
+  /** Schedules the report, once. A secondary reports when it fails, and a primary after its demote. */
+  requestReport({ wasPromoted }: Pick<LocalEngine, 'wasPromoted'>): void {
+    const { store } = this.#parts;
+    if (store.model.report_at === undefined && !wasPromoted) store.update({ report_at: monotonic() });
+  }
+
+  /** Reports the failure to Pacemaker if `decideReport` permits it. */
+  async report(local: Pick<LocalEngine, 'wasPromoted'>): Promise<void> {
+    const { launch, store, log } = this.#parts;
+    const decide = (controller?: string) => {
+      const [{ phase, report_at }, was_promoted] = [store.model, local.wasPromoted];
+      return decideReport({ phase, was_promoted, controller, since_loss_ms: monotonic() - (report_at ?? 0) });
+    };
+    // Skip the controller query if possible. Decide again after it, because the state may have changed.
+    const decision = decide() === 'never' ? 'never' : decide(await controllerState());
+    if (decision === 'wait') return;
+    try {
+      if (decision === 'never') return;
+      await reportFailure(launch.resource, launch.node);
+      log.info('reported the engine failure to Pacemaker');
+    } catch (error) {
+      const message = 'failed to report the engine failure to Pacemaker; the next monitor will report it';
+      log.warn({ error: messageOf(error) }, message);
+    } finally {
+      store.update({ report_at: null });
+    }
   }
 }

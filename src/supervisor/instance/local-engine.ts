@@ -1,24 +1,13 @@
-import type { Logger } from 'pino';
 import { AgentError, messageOf, toAgentError } from '../../common/error.js';
-import type { ResourcePaths } from '../../common/paths.js';
 import { isAlive, type ProcessIdentity } from '../../common/process-identity.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { ownGenerations } from '../boot/decide-rejoin.js';
 import { EngineSession, type SessionOwner } from '../process/engine-session.js';
 import type { GuestHealth } from '../health/guest-health.js';
 import { disksHang } from '../health/hanging-disks.js';
-import type { Launch } from '../../state/launch.js';
-import type { StateStore } from '../../state/store.js';
 import { findProcesses, readProcessRecord, type ProcessRecord } from '../../state/process-record.js';
 import type { EarlyResume } from './early-resume.js';
-
-export interface LocalEngineParts {
-  readonly stateStore: StateStore;
-  readonly launch: Launch;
-  readonly paths: ResourcePaths;
-  readonly engine_executable: string;
-  readonly log: Logger;
-}
+import type { SupervisorParts } from '../cluster/parts.js';
 
 /** An engine left by a supervisor that crashed. */
 export type EarlierEngine = ProcessRecord & {
@@ -29,7 +18,7 @@ export type EarlierEngine = ProcessRecord & {
 
 /** Starts or attaches to this node's engine, caches its status and maintains its process record. */
 export class LocalEngine {
-  readonly #parts: LocalEngineParts;
+  readonly #parts: SupervisorParts;
   readonly #earlyResume: EarlyResume;
   readonly #health: GuestHealth;
   #session: EngineSession | undefined;
@@ -40,7 +29,7 @@ export class LocalEngine {
   /** The last write of the record failed. */
   #unrecorded = false;
 
-  constructor(parts: LocalEngineParts, earlyResume: EarlyResume, health: GuestHealth) {
+  constructor(parts: SupervisorParts, earlyResume: EarlyResume, health: GuestHealth) {
     this.#parts = parts;
     this.#earlyResume = earlyResume;
     this.#health = health;

@@ -1,157 +1,63 @@
 import { AgentError, messageOf, toAgentError } from '../../common/error.js';
-import { monotonic } from '../../common/clock.js';
-import { limits } from '../../common/limits.js';
+import { monotonic, wallClock } from '../../common/clock.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { readSpec } from '../../state/launch.js';
 import { markEmpty } from '../../state/pending-changes.js';
 import { BootWatch } from '../boot/boot-watch.js';
-import { offeredScore } from '../model/score-attribute.js';
-import type { Phase } from '../health/decide-monitor.js';
+import { isSoleCopy, offeredScore } from '../model/score-attribute.js';
 import type { EngineSession, SessionOwner } from '../process/engine-session.js';
 import { GuestHealth } from '../health/guest-health.js';
 import { diskFailoverTarget, readAwaitsFailover } from '../health/hanging-disks.js';
-import { LocalEngine, type EarlierEngine, type LocalEngineParts } from './local-engine.js';
+import { LocalEngine, type EarlierEngine } from './local-engine.js';
 import { SerialQueue } from '../../common/serial-queue.js';
-import { OutdateRequest } from '../cluster/outdate-request.js';
-import { Publisher, type PublisherParts } from '../cluster/publisher.js';
 import { FailureCleanup } from './failure-cleanup.js';
 import { ReplicaWatch } from '../health/replica-watch.js';
 import { NetworkWatch } from '../network/network-watch.js';
 import { EarlyResume } from './early-resume.js';
-
-export type SupervisorParts = PublisherParts & LocalEngineParts;
+import type { SupervisorParts } from '../cluster/parts.js';
+import { limits } from '../../common/limits.js';
+import { currentStores } from '../../fencing/promotion/device-stores.js';
+import { FrozenSince, type Phase } from '../model/status-attribute.js';
+import type { Model } from '../model/model.js';
 
 /**
- * The state of one resource on this node, shared by the operations and the fencing coordinator. It depends on none of
- * them. Changes run on the queue, except that an engine failure removes the score immediately.
- *
- *   starting ──► running ──► stopping
- *      └► failed    └► lost      (both report their reason until `stop`)
+ * Observes the instance for the model, and owns its phase. Changes run on the queue, except that an engine failure
+ * removes the score immediately.
  */
 export class ResourceState {
   readonly queue = new SerialQueue();
   readonly local: LocalEngine;
   readonly health: GuestHealth;
-  readonly publisher: Publisher;
   readonly bootWatch: BootWatch;
   readonly replica: ReplicaWatch;
+  readonly network: NetworkWatch;
   readonly earlyResume: EarlyResume;
-  readonly outdateRequest: OutdateRequest;
-  readonly #parts: SupervisorParts;
-  readonly #network: NetworkWatch;
-  readonly #cleanup: FailureCleanup;
+  readonly cleanup: FailureCleanup;
   /** Serializes the steps that a demote waits for while it occupies the main queue. */
-  readonly #duringDemotion = new SerialQueue();
-  readonly #onRefresh: (engine: EngineStatus) => void;
-  #phase: Phase = 'starting';
-  #failure: AgentError | undefined;
-  #hasInitialScore = false;
-  #isDemoting = false;
-  #isStopRequested = false;
-  #hasPromotionFailed = false;
-  #cibHeldUntil = 0;
+  readonly duringDemotion = new SerialQueue();
+  readonly #parts: SupervisorParts;
+  readonly #frozen = new FrozenSince();
   #isMarkedEmpty: boolean | undefined;
 
-  /** @param onRefresh notified of the engine status after each refresh has updated the attributes */
-  constructor(parts: SupervisorParts, onRefresh: (engine: EngineStatus) => void) {
-    this.#onRefresh = onRefresh;
-    this.#parts = parts;
-    this.health = new GuestHealth(parts.log);
+  constructor(parts: SupervisorParts) {
+    const { paths, store, stateStore, log } = (this.#parts = parts);
+    const readMachine = async () => (await readSpec(paths)).machine;
+    this.health = new GuestHealth(log);
     this.bootWatch = new BootWatch(parts);
-    this.#network = new NetworkWatch(parts.launch, parts.log, () => {
-      this.refreshSoon();
-    });
-    this.replica = new ReplicaWatch({
-      readMachine: async () => (await readSpec(parts.paths)).machine,
-      onChange: () => {
-        this.refreshSoon();
-      },
-      log: parts.log,
-    });
-    this.publisher = new Publisher(parts, this.bootWatch, this.replica, this.#network);
-    this.earlyResume = new EarlyResume(parts.stateStore, parts.log);
+    this.network = new NetworkWatch(parts);
+    this.replica = new ReplicaWatch({ readMachine, onChange: () => store.emit('stale'), log });
+    this.earlyResume = new EarlyResume(stateStore, log);
     this.local = new LocalEngine(parts, this.earlyResume, this.health);
-    this.#cleanup = new FailureCleanup(parts.launch, parts.paths, parts.log);
-    this.outdateRequest = new OutdateRequest(parts.launch, parts.log);
+    this.cleanup = new FailureCleanup(parts);
   }
 
-  get phase(): Phase {
-    return this.#phase;
-  }
-
-  /** Stays `starting` until the first score is published, because Pacemaker selects the primary right after the starts. */
-  get reportedPhase(): Phase {
-    return this.#phase === 'running' && !this.#hasInitialScore ? 'starting' : this.#phase;
-  }
-
-  get failure(): AgentError | undefined {
-    return this.#failure;
-  }
-
-  /** Why a Xen domain may have outlived the engine. */
-  get domainError(): AgentError | undefined {
-    return this.#cleanup.domainError;
-  }
-
-  get isReportDue(): boolean {
-    return this.#cleanup.isReportDue;
-  }
-
-  get isDemoting(): boolean {
-    return this.#isDemoting;
-  }
-
-  get isStopRequested(): boolean {
-    return this.#isStopRequested;
-  }
-
-  /** The engine is running and no stop is pending, so new work may start. */
-  get isActive(): boolean {
-    return this.#phase === 'running' && !this.#isStopRequested;
-  }
-
-  /**
-   * A CIB write aborts Pacemaker's transition, and the next one starts only after a pending fence action. The promotions of
-   * other VMs would wait for that.
-   */
-  get isCibHeld(): boolean {
-    return monotonic() < this.#cibHeldUntil && this.isActive && !this.#isDemoting;
-  }
-
-  holdCibWrites(duration_ms: number): void {
-    this.#cibHeldUntil = Math.max(this.#cibHeldUntil, monotonic() + duration_ms);
-  }
-
-  requestStop(): void {
-    // Do not abandon a command that an earlier stop has sent.
-    if (!this.#isStopRequested) this.local.session?.abandonCommand();
-    this.#isStopRequested = true;
-    this.local.session?.expectEnd();
-  }
-
-  setPromotionFailed(hasFailed: boolean): void {
-    this.#hasPromotionFailed = hasFailed;
-  }
-
-  /** Returns and clears the failure flag of the last promotion. */
-  takePromotionFailure(): boolean {
-    const hasFailed = this.#hasPromotionFailed;
-    this.#hasPromotionFailed = false;
-    return hasFailed;
-  }
-
-  setDemoting(isDemoting: boolean): void {
-    this.#isDemoting = isDemoting;
+  get #phase(): Phase {
+    return this.#parts.store.model.phase;
   }
 
   /** Queues a task behind the current operation, unless that is a demote, which may be waiting for the task. */
   exclusively<Result>(work: () => Promise<Result>): Promise<Result> {
-    return (this.#isDemoting ? this.#duringDemotion : this.queue).run(work);
-  }
-
-  /** Waits for the tasks that `exclusively` started during a demote. */
-  drainDemotionTasks(): Promise<void> {
-    return this.#duringDemotion.run(() => Promise.resolve());
+    return (this.#parts.store.isIn('demote') ? this.duringDemotion : this.queue).run(work);
   }
 
   /** @throws AgentError the recorded failure, or not-running */
@@ -159,7 +65,7 @@ export class ResourceState {
     const { session } = this.local;
     if (this.#phase === 'running' && session) return session;
     throw (
-      this.#failure ??
+      this.#parts.store.model.failure ??
       new AgentError('not-running', `${this.#parts.launch.resource} does not run on this node`)
     );
   }
@@ -169,12 +75,17 @@ export class ResourceState {
    * @throws AgentError if the state of the engine is unknown
    */
   async engineStatus(): Promise<EngineStatus | undefined> {
-    if (this.#phase === 'lost' && this.#cleanup.areGone) return undefined;
+    if (this.#phase === 'lost' && this.cleanup.areGone) return undefined;
     return await this.requireSession().status();
   }
 
   /** Starts the engine, or attaches to an earlier supervisor's engine. Records any failure for the status reply. */
-  async boot(owner: SessionOwner): Promise<void> {
+  async boot(): Promise<void> {
+    const { store } = this.#parts;
+    const owner: SessionOwner = {
+      onEvent: (event) => store.emit('engine', event),
+      onLost: this.abandon.bind(this),
+    };
     await this.queue.run(async () => {
       try {
         await this.#boot(owner);
@@ -182,8 +93,7 @@ export class ResourceState {
         const failure = toAgentError(error, 'engine-failed');
         // An engine that predates this supervisor has failed. That is not a start failure.
         if (this.#phase === 'lost') return;
-        this.#phase = 'failed';
-        this.#failure = failure;
+        store.update({ phase: 'failed', failure });
         this.#parts.log.error({ code: failure.code }, failure.message);
       }
     });
@@ -193,17 +103,17 @@ export class ResourceState {
     const earlier = await this.local.findEarlier();
     if (earlier) await this.#adopt(earlier, owner);
     else {
-      await this.#cleanup.beforeStart();
+      await this.cleanup.beforeStart();
       await this.local.start(owner);
     }
-    this.#phase = 'running';
+    this.#parts.store.update({ phase: 'running' });
     // An attached engine keeps running even if the first refresh fails. The next tick retries.
     if (earlier) this.refreshSoon();
     else {
       await this.refresh();
-      await this.#parts.attributes.of.score.settle(limits.cluster_tool_ms);
+      await this.#parts.attributes.settle(['score']);
     }
-    this.#hasInitialScore = true;
+    this.#parts.store.update({ has_initial_score: true });
   }
 
   /** @throws AgentError engine-failed: the engine is dead or unresponsive, and its processes have been killed */
@@ -216,7 +126,7 @@ export class ResourceState {
     if (!earlier.is_recorded) this.local.notePromoted(stateStore.known().role === 'primary');
     if (lost) {
       this.#lose(lost);
-      await this.#cleanup.endProcesses([earlier.engine, ...(earlier.qemu ? [earlier.qemu] : [])]);
+      await this.cleanup.endProcesses([earlier.engine, ...(earlier.qemu ? [earlier.qemu] : [])]);
     }
     await this.local.record();
     if (lost) throw lost;
@@ -231,20 +141,20 @@ export class ResourceState {
   }
 
   refreshSoon(): void {
-    this.enqueue(() => this.refresh());
+    this.enqueue(() => this.refresh(limits.shared_answer_ms));
   }
 
   /** Reads the engine status, then updates state.json, the attributes and the process record, in that order. */
-  async refresh(): Promise<void> {
+  async refresh(max_age_ms = 0): Promise<void> {
     const { session } = this.local;
     if (this.#phase !== 'running' || !session) return;
     const engine = await this.local.observe(session);
-    this.#network.see(session, engine, this.local.wasPromoted);
-    this.replica.noteNetwork(this.#network.problem(engine));
+    this.network.see(session, engine, this.local.wasPromoted);
     this.replica.check(session, engine);
     this.#markEmpty(engine.state === 'empty');
     // A node that receives a new replica has written to the CIB anyway.
-    if (!['in-sync', 'protected', 'frozen', 'solo'].includes(engine.state)) this.#cibHeldUntil = 0;
+    if (!['in-sync', 'protected', 'frozen', 'solo'].includes(engine.state))
+      this.#parts.store.update({ cib_held_until: 0 });
     try {
       const { stateStore } = this.#parts;
       await this.persist(session, engine);
@@ -253,15 +163,15 @@ export class ResourceState {
       if (mayStartGeneration || !stateStore.writable) await stateStore.probe();
     } finally {
       // A failed state write must not leave a stale score.
-      if (engine.state === 'empty') await this.publisher.queryPeerStates();
+      if (engine.state === 'empty') await this.bootWatch.query(max_age_ms);
       this.publish();
       // Fencing must also proceed after a failed write.
-      this.#onRefresh(engine);
+      this.#parts.store.emit('refreshed', engine);
     }
     await this.bootWatch.apply(
       session,
       engine,
-      offeredScore(this.#parts.attributes.of.score.wanted) !== null,
+      offeredScore(this.#parts.attributes.wanted('score')) !== null,
     );
     await this.local.record();
     const failoverNode = await diskFailoverTarget(this.#parts.launch, engine);
@@ -292,17 +202,39 @@ export class ResourceState {
     if (isBuildingReplica) await session.admitReplica(engine.generation);
   }
 
-  publish(): void {
-    // An early resume is not in the operation history. Publish the primary role until the guest is confirmed dead,
-    // so that its replica is not promoted earlier.
-    const mayRun = this.#phase === 'lost' && this.earlyResume.isPending && !this.#cleanup.areGone;
-    this.publisher.publish(this.#phase, this.local.seen, mayRun, this.isCibHeld);
+  /** Puts the last engine status into the model. There is no observation until state.json is loaded. */
+  publish(change: Pick<Partial<Model>, 'phase' | 'failure' | 'blocked_at'> = {}): void {
+    const { launch, store, stateStore } = this.#parts;
+    const [{ durable }, { phase = this.#phase }] = [stateStore, change];
+    const engine = phase === 'running' ? this.local.seen : undefined;
+    if (engine) this.#frozen.see(engine.state, wallClock());
+    const isNewSoleCopy = isSoleCopy(engine?.state) && !isSoleCopy(store.model.observation?.engine?.state);
+    const observation = durable && {
+      ...{ me: launch.node, engine, durable, state_writable: stateStore.writable },
+      ...{ boot_elsewhere: launch.boot_elsewhere, ...currentStores(launch, durable) },
+      ...{ blank_disks: launch.copies === 'blank', has_copies: launch.copies !== 'none' },
+      ...{ peer_disks: this.bootWatch.peers, boot: this.bootWatch.evidence },
+      ...{ host_trouble: this.replica.problem !== undefined, readiness: this.replica.readiness },
+      ...{ network: engine ? this.network.stance(engine) : 'none', links: this.network.attribute },
+      frozen_since: this.#frozen.since,
+      may_run: phase === 'lost' && this.earlyResume.isPending && !this.cleanup.areGone,
+      is_cib_held: phase === 'running' && store.isCibHeld,
+    };
+    store.update({ ...change, observation, ...(isNewSoleCopy && { sole_copy_at: monotonic() }) });
+  }
+
+  /** Removes the score until the next `publish`. Waits a limited time. */
+  async dropScore(): Promise<void> {
+    const { store, attributes } = this.#parts;
+    const { observation } = store.model;
+    store.update({ observation: observation && { ...observation, is_score_dropped: true } });
+    await attributes.settle(['score']);
   }
 
   /** Publishes the score before an operation returns, because Pacemaker schedules by it. The wait is limited. */
   async publishScore(): Promise<void> {
     await this.refresh().catch(() => undefined);
-    await this.#parts.attributes.of.score.settle(limits.cluster_tool_ms);
+    await this.#parts.attributes.settle(['score']);
   }
 
   /**
@@ -317,18 +249,11 @@ export class ResourceState {
     return true;
   }
 
-  /** @returns whether the engine had already failed */
-  beginStop(): boolean {
-    const wasLost = this.#phase === 'lost';
-    this.#phase = 'stopping';
-    this.publisher.withdraw();
-    return wasLost;
-  }
-
-  /** Ends a stop. @returns whether the guest is confirmed dead */
-  async endStop(): Promise<boolean> {
-    await this.#cleanup.end(this.local.session);
-    return this.#cleanup.areGone;
+  /** Removes any outdate request when the local guest stops or fails. Never throws. */
+  async withdrawRequest(): Promise<void> {
+    await this.#parts.attributes.send('outdate_request', null).catch((error: unknown) => {
+      this.#parts.log.info({ guardian: messageOf(error) }, 'failed to withdraw the outdate request');
+    });
   }
 
   /** Marks the engine as failed and queues the cleanup of its processes. */
@@ -340,18 +265,15 @@ export class ResourceState {
   /** Bypasses the queue. While the score exists, Pacemaker would restart the guest here instead of failing over. */
   #lose(reason: AgentError): void {
     if (this.#phase === 'stopping') return;
-    this.#phase = 'lost';
-    this.#failure = reason;
-    this.#parts.attributes.of.score.want(null);
-    this.publish();
+    this.publish({ phase: 'lost', failure: reason });
     this.#parts.log.error({ code: reason.code }, `the engine is lost: ${reason.message}`);
     // The replica may now be the only copy.
-    void this.outdateRequest.withdraw();
-    this.#reportEngineFailure();
+    void this.withdrawRequest();
+    this.cleanup.requestReport(this.local);
   }
 
   async #cleanUpLost(): Promise<void> {
-    await this.#cleanup.end(this.local.session);
+    await this.cleanup.end(this.local.session);
     this.publish();
     await this.local.record();
   }
@@ -364,15 +286,11 @@ export class ResourceState {
   async killGuest(reason?: AgentError): Promise<void> {
     if (reason) this.#lose(reason);
     const { session } = this.local;
-    await this.#cleanup.endForDemote(session, this.local).finally(() => this.local.record());
+    await this.cleanup.endForDemote(session, this.local).finally(() => this.local.record());
     this.local.notePromoted(false);
     await this.local.record();
     // If the score outlasts the demote, Pacemaker promotes this node again.
-    await this.#parts.attributes.of.score.settle(limits.cluster_tool_ms);
-    this.#reportEngineFailure();
-  }
-
-  #reportEngineFailure(): void {
-    this.#cleanup.report(() => ({ phase: this.#phase, was_promoted: this.local.wasPromoted }));
+    await this.#parts.attributes.settle(['score']);
+    this.cleanup.requestReport(this.local);
   }
 }

@@ -5,8 +5,13 @@ import {
   type EngineStatus,
   type GuestState,
 } from '../../engine/messages.js';
-import type { Phase } from '../health/decide-monitor.js';
 import type { ReplicationState } from '../../state/durable-state.js';
+
+/**
+ *   starting ──► running ──► stopping
+ *      └► failed    └► lost      (both report their reason until `stop`)
+ */
+export type Phase = 'starting' | 'running' | 'failed' | 'lost' | 'stopping';
 
 /** Whether this host has what the promotion of its replica needs. */
 export type Readiness = 'unchecked' | 'ready' | 'unready';

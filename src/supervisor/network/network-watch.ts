@@ -1,13 +1,9 @@
-import type { Logger } from 'pino';
-import { attributeName } from '../../common/node-attributes.js';
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { READY_SCORE, YIELDING_SCORE, type NetworkStance } from '../../fencing/promotion/score.js';
 import { promotionScores } from '../../pacemaker/promotion-scores.js';
-import { queryAttributes } from '../../pacemaker/tools.js';
-import type { Launch } from '../../state/launch.js';
 import { BANNED } from '../model/score-attribute.js';
 import type { EngineSession } from '../process/engine-session.js';
 import {
@@ -20,8 +16,12 @@ import {
   type PeerLinks,
 } from './decide-network.js';
 import { LinkHistory } from './link-history.js';
+import type { SupervisorParts } from '../cluster/parts.js';
 
 type Engine = Pick<EngineStatus, 'state' | 'ports' | 'peer'>;
+type Parts = Pick<SupervisorParts, 'store' | 'cluster' | 'log'> & {
+  readonly launch: Pick<SupervisorParts['launch'], 'resource' | 'node'>;
+};
 type Request = Exclude<NetworkStance, 'refuse'>;
 
 /**
@@ -29,26 +29,19 @@ type Request = Exclude<NetworkStance, 'refuse'>;
  * the result and changes only its own score. It queries the cluster only while one of its ports is not up.
  */
 export class NetworkWatch {
-  readonly #launch: Pick<Launch, 'resource' | 'node'>;
-  readonly #log: Logger;
-  readonly #refresh: () => void;
+  readonly #parts: Parts;
   readonly #histories: LinkHistory[] = [];
   #links: readonly Link[] = [];
   #peer: PeerLinks;
   #request: Request = 'none';
-  /** The situation to which the request applies, and the monotonic time at which it began. */
-  #situation = '';
-  #changedAt = 0;
+  /** The situation to which the request applies. `due` is the time from which the peer's ports are needed. */
+  #situation = { key: '', at: 0, due: 0, peer: null as string | null, may_yield: false };
   #portChanges: number | undefined;
-  #queryAt = 0;
-  #isQuerying = false;
   #graceTimer: NodeJS.Timeout | undefined;
+  #isGraceOver = false;
 
-  /** @param refresh makes the supervisor read the engine's status and publish its attributes */
-  constructor(launch: Pick<Launch, 'resource' | 'node'>, log: Logger, refresh: () => void) {
-    this.#launch = launch;
-    this.#log = log;
-    this.#refresh = refresh;
+  constructor(parts: Parts) {
+    this.#parts = parts;
   }
 
   /** The value of the network attribute. Undefined while the engine reports no ports. */
@@ -80,55 +73,55 @@ export class NetworkWatch {
     this.#portChanges = changes;
 
     const now = monotonic();
-    const mayYield = isPromoted && state === 'protected' && peer.connected && !peer.silent;
-    const situation = [changes, state, peer.connections, mayYield].join();
-    if (situation !== this.#situation) {
-      [this.#situation, this.#changedAt, this.#queryAt, this.#request] = [situation, now, now, 'none'];
-      this.#queryAfterGrace();
-    }
-    if (this.#links.every((link) => link.state === 'up')) this.#peer = undefined;
-    else if (now >= this.#queryAt && !this.#isQuerying) void this.#query(peer.node, mayYield);
+    const may_yield = isPromoted && state === 'protected' && peer.connected && !peer.silent;
+    const key = [changes, state, peer.connections, may_yield].join();
+    if (key !== this.#situation.key) {
+      [this.#situation, this.#request] = [{ key, at: now, due: now, peer: peer.node, may_yield }, 'none'];
+      this.#refreshAfterGrace();
+    } else if (this.#isGraceOver) [this.#situation.due, this.#isGraceOver] = [now, false];
+    const isUp = this.#links.every((link) => link.state === 'up');
+    if (isUp) this.#peer = undefined;
+    const is_fault =
+      this.#request !== 'none' ||
+      this.#links.some((one) => one.state === 'down' || one.state === 'recovering');
+    this.#parts.store.update({ port_trouble: isUp ? undefined : { ...this.#situation, is_fault } });
   }
 
   /** A new bridge, or a switch whose port was down, has forgotten the guest's address. */
   #announce(session: Pick<EngineSession, 'announce'>): void {
     session.announce().catch((error: unknown) => {
-      this.#log.warn(`failed to announce the guest on its network: ${messageOf(error)}`);
+      this.#parts.log.warn(`failed to announce the guest on its network: ${messageOf(error)}`);
     });
   }
 
   /** The next tick could be a second later. */
-  #queryAfterGrace(): void {
+  #refreshAfterGrace(): void {
     clearTimeout(this.#graceTimer);
     const ages = this.#links.filter(({ state }) => state !== 'up').map((link) => link.unchanged_ms);
     const remaining_ms = limits.network_grace_ms - Math.min(...ages);
     if (remaining_ms <= 0) return;
     this.#graceTimer = setTimeout(() => {
-      this.#queryAt = 0;
-      this.#refresh();
+      this.#isGraceOver = true;
+      this.#parts.store.emit('stale');
     }, remaining_ms + limits.poll_ms).unref();
   }
 
-  async #query(node: string | null, mayYield: boolean): Promise<void> {
-    const [links, situation, now] = [this.#links, this.#situation, monotonic()];
-    const hasFault = links.some(({ state }) => state === 'down' || state === 'recovering');
-    const isRecent = now - this.#changedAt < limits.network_fast_for_ms;
-    const slow_ms =
-      hasFault || this.#request !== 'none' ? limits.network_poll_ms : limits.network_isolated_poll_ms;
-    this.#queryAt = now + (isRecent ? limits.tick_ms / 2 : slow_ms);
-    this.#isQuerying = true;
-    const peer = parseLinks(
-      (await queryAttributes(attributeName('network', this.#launch.resource))).get(node ?? ''),
-    );
-    const isBetter = mayYield && isSecondaryBetter(links, peer);
+  /** Compares the ports with the peer's. */
+  async query(): Promise<void> {
+    const [links, situation] = [this.#links, this.#situation];
+    const { peer: node, may_yield } = situation;
+    const peer = parseLinks((await this.#parts.cluster.attribute('network')).get(node ?? ''));
+    const isBetter = may_yield && isSecondaryBetter(links, peer);
     const request = isBetter && node !== null ? await this.#chooseRequest(node) : 'none';
-    this.#isQuerying = false;
     if (situation !== this.#situation) return;
     const hasChanged = request !== this.#request || peer?.join() !== this.#peer?.join();
     if (request !== this.#request && request !== 'none')
-      this.#log.warn({ target: node, request }, 'the guest is unreachable here: requesting a switchover');
+      this.#parts.log.warn(
+        { target: node, request },
+        'the guest is unreachable here: requesting a switchover',
+      );
     [this.#peer, this.#request] = [peer, request];
-    if (hasChanged) this.#refresh();
+    if (hasChanged) this.#parts.store.emit('stale');
   }
 
   /**
@@ -136,10 +129,11 @@ export class NetworkWatch {
    * No preference outweighs a ban, which needs the scheduler's word that it would promote the replica.
    */
   async #chooseRequest(target: string): Promise<Request> {
-    const { resource, node } = this.#launch;
+    const { resource, node } = this.#parts.launch;
+    const { cluster } = this.#parts;
     const [published, statuses] = await Promise.all([
-      queryAttributes(attributeName('score', resource)),
-      queryAttributes(attributeName('status', resource)),
+      cluster.attribute('score'),
+      cluster.attribute('status'),
     ]);
     if (published.get(target) !== String(READY_SCORE) || statuses.get(target) !== 'in sync') return 'none';
     // The low score does not appear while Corosync has lost the other node.

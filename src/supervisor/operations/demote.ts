@@ -11,7 +11,11 @@ import type { EngineSession } from '../process/engine-session.js';
 import { offeredScore } from '../model/score-attribute.js';
 import type { FencingCoordinator } from '../fencing/fencing-coordinator.js';
 import { diskFailoverTarget } from '../health/hanging-disks.js';
-import type { ResourceState, SupervisorParts } from '../instance/resource-state.js';
+import type { ResourceState } from '../instance/resource-state.js';
+import type { SupervisorParts } from '../cluster/parts.js';
+
+/** `leave` ends the operation for the fencing steps, which then use the main queue again. */
+type Demotion = ShutdownPlan & { readonly leave: () => void };
 
 /** Runs the demote operation. It occupies the queue and may wait for fencing steps, which run concurrently. */
 export class Demoter {
@@ -32,16 +36,33 @@ export class Demoter {
   }
 
   demote(until: ShutdownPlan): Promise<void> {
-    this.#state.setDemoting(true);
-    void this.#coordinator.watch();
-    return this.#state.queue
-      .run(() => this.#demote(until))
-      .finally(() => {
-        this.#state.setDemoting(false);
+    const end = this.#parts.store.begin('demote');
+    this.#parts.store.watchFencing();
+    return this.#state.queue.run(() => this.#demote({ ...until, leave: end })).finally(end);
+  }
+
+  /** Persists the engine state during a demote, which may be waiting for a new replica to be admitted. */
+  persistSoon(): void {
+    const { session } = this.#state.local;
+    if (!session) return;
+    void this.#state
+      .exclusively(async () => this.#state.persist(session, await session.status()))
+      .catch((error: unknown) => {
+        this.#parts.log.warn(messageOf(error));
       });
   }
 
-  async #demote(until: ShutdownPlan): Promise<void> {
+  /** Pauses a guest whose promote did not arrive in time. A later promote can still resume it. */
+  parkUnpromoted(): void {
+    this.#state.enqueue(async () => {
+      if (this.#parts.store.model.phase !== 'running' || !this.#state.earlyResume.hasTimedOut) return;
+      const outcome = await this.#state.requireSession().demote(1);
+      this.#parts.log.warn({ outcome }, 'no promote followed the switchover; paused the guest');
+      await this.#state.refresh();
+    });
+  }
+
+  async #demote(until: Demotion): Promise<void> {
     const session = await this.#beginDemotion();
     if (!session) {
       // A dead guest counts as demoted. From now on, monitor reports "not running".
@@ -70,12 +91,13 @@ export class Demoter {
   async #beginDemotion(): Promise<EngineSession | undefined> {
     forgetDegraded(this.#parts.paths.run_dir);
     await this.#state.endEarlyResume();
-    return this.#state.phase === 'running' ? this.#state.local.session : undefined;
+    return this.#parts.store.model.phase === 'running' ? this.#state.local.session : undefined;
   }
 
   async #endDemotion(had: EngineStatus['role']): Promise<void> {
     if (had === 'secondary') {
-      if (this.#state.takePromotionFailure()) this.#renewScoreLater();
+      if (this.#parts.store.model.has_promotion_failed) this.#renewScoreLater();
+      this.#parts.store.update({ has_promotion_failed: false });
       return;
     }
     this.#state.local.notePromoted(false);
@@ -87,11 +109,11 @@ export class Demoter {
   #renewScoreLater(): void {
     setTimeout(() => {
       // Queue behind any promotion, because a running guest must never lose its score.
-      void this.#state.queue.run(() => {
-        const { score } = this.#parts.attributes.of;
-        const isCandidate = offeredScore(score.wanted) !== null && !this.#state.local.wasPromoted;
-        if (this.#state.isActive && isCandidate) score.renew();
-        return Promise.resolve();
+      this.#state.enqueue(async () => {
+        const isCandidate = offeredScore(this.#parts.attributes.wanted('score')) !== null;
+        if (!this.#parts.store.isActive || !isCandidate || this.#state.local.wasPromoted) return;
+        await this.#state.dropScore();
+        this.#state.publish();
       });
     }, limits.promote_again_ms);
   }
@@ -100,7 +122,7 @@ export class Demoter {
   async #demoteUnlessDisksHang(
     session: EngineSession,
     engine: EngineStatus,
-    until: ShutdownPlan,
+    until: Demotion,
   ): Promise<string | undefined> {
     let isOver = false;
     const demotion = this.#demotePrimary(session, engine, until).finally(() => {
@@ -124,9 +146,8 @@ export class Demoter {
   }
 
   /** A powered-off or unprotected guest remains the newest copy. Only a switchover makes it outdated. */
-  async #demotePrimary(session: EngineSession, engine: EngineStatus, until: ShutdownPlan): Promise<void> {
-    const { launch, stateStore } = this.#parts;
-    const { score } = this.#parts.attributes.of;
+  async #demotePrimary(session: EngineSession, engine: EngineStatus, until: Demotion): Promise<void> {
+    const { cluster, stateStore } = this.#parts;
     await this.#state.persist(session, engine);
     const ended = await this.#state.health.stopIfUnhealthy(session, engine, until);
     if (ended) {
@@ -138,10 +159,9 @@ export class Demoter {
     // short.
     let swapGeneration: number | undefined;
     if (engine.state === 'protected') {
-      score.want(null);
-      [swapGeneration] = await Promise.all([
-        chooseSwapGeneration(launch.resource, engine.peer.node, stateStore.known().generation),
-        score.settle(limits.cluster_tool_ms),
+      [, swapGeneration] = await Promise.all([
+        this.#state.dropScore(),
+        chooseSwapGeneration(cluster, engine.peer.node, stateStore.known().generation),
         awaitTarget(session, this.#coordinator, monotonic() + (until.end - monotonic()) / 2),
       ]);
     }
@@ -154,15 +174,15 @@ export class Demoter {
    */
   async #handOver(
     session: EngineSession,
-    until: ShutdownPlan,
+    until: Demotion,
     swapGeneration: number | undefined,
   ): Promise<void> {
     const { stateStore, log } = this.#parts;
     const outcome = await session.demote(Math.max(until.end - monotonic(), 1), swapGeneration);
     log.info({ outcome }, 'demoted');
     // Drain concurrent fencing steps, so that the demote writes state.json last.
-    this.#state.setDemoting(false);
-    await this.#state.drainDemotionTasks();
+    until.leave();
+    await this.#state.duringDemotion.run(() => Promise.resolve());
     // After a role reversal this engine holds the replica, unless it has died since.
     const replica = outcome === 'swapped' ? await session.status().catch(() => undefined) : undefined;
     if (replica) {

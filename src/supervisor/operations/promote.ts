@@ -18,8 +18,9 @@ import { BlockedPromotion, PromotionWait } from './blocked-promotion.js';
 import { resumeGuest } from '../instance/resume-guest.js';
 import { CONSTRAINT_UNVERIFIED, type FencingCoordinator } from '../fencing/fencing-coordinator.js';
 import { queryCluster, type ClusterSnapshot } from '../cluster/snapshot.js';
-import type { ResourceState, SupervisorParts } from '../instance/resource-state.js';
+import type { ResourceState } from '../instance/resource-state.js';
 import type { WitnessCoordinator } from '../witness/witness-coordinator.js';
+import type { SupervisorParts } from '../cluster/parts.js';
 
 /** `already`: the guest runs here. */
 export type Promoted = 'hot' | 'cold' | 'already';
@@ -36,7 +37,6 @@ export class Promoter {
   readonly #state: ResourceState;
   readonly #coordinator: FencingCoordinator;
   readonly #witness: WitnessCoordinator;
-  #isInProgress = false;
 
   constructor(
     parts: SupervisorParts,
@@ -50,24 +50,23 @@ export class Promoter {
     this.#coordinator = coordinator;
   }
 
-  get isInProgress(): boolean {
-    return this.#isInProgress;
-  }
-
   promote(timeoutMs: number): Promise<Promoted> {
     const deadline = monotonic() + timeoutMs;
     return this.#state.queue.run(async () => {
-      const { stateStore } = this.#parts;
-      const { score } = this.#parts.attributes.of;
+      const { store, stateStore, attributes } = this.#parts;
+      store.update({ has_promotion_failed: true });
+      const end = store.begin('promote');
       let how;
       try {
-        how = await this.#track(deadline);
+        how = await this.#promote(deadline).finally(end);
+        store.update({ has_promotion_failed: false });
         if (how !== 'already') this.#state.health.forget();
         this.#state.local.notePromoted(true);
         forgetDegraded(this.#parts.paths.run_dir);
       } finally {
         // Wait for the score only if a blocked promotion or a state write failure removed it. A normal failover must not be delayed.
-        if (offeredScore(score.wanted) === null || !stateStore.writable) await this.#state.publishScore();
+        if (offeredScore(attributes.wanted('score')) === null || !stateStore.writable)
+          await this.#state.publishScore();
       }
       // The guest runs and Pacemaker is waiting, so update the score and the record after replying.
       this.#state.refreshSoon();
@@ -79,7 +78,7 @@ export class Promoter {
   async explainColdStart(): Promise<string | undefined> {
     const engine = await this.#state.requireSession().status();
     if (engine.state !== 'empty') return undefined;
-    await this.#state.publisher.queryPeerStates();
+    await this.#state.bootWatch.query();
     const { launch, stateStore } = this.#parts;
     const decision = this.#decide(engine, stateStore.known());
     return decision.kind === 'refuse'
@@ -92,22 +91,9 @@ export class Promoter {
     return decidePromotion({
       ...{ resource, me, engine, durable, boot_elsewhere, blank_disks: copies === 'blank' },
       ...currentStores(this.#parts.launch, durable),
-      peer_disks: this.#state.publisher.peerStates,
+      peer_disks: this.#state.bootWatch.peers,
       boot: this.#state.bootWatch.evidence,
     });
-  }
-
-  /** Runs the promotion and records its progress and result. */
-  async #track(deadline: number): Promise<Promoted> {
-    this.#isInProgress = true;
-    this.#state.setPromotionFailed(true);
-    try {
-      const how = await this.#coordinator.duringPromotion(() => this.#promote(deadline));
-      this.#state.setPromotionFailed(false);
-      return how;
-    } finally {
-      this.#isInProgress = false;
-    }
   }
 
   /** Retries transient errors, because a failed promote makes Pacemaker stop what may be the last live copy. */
@@ -132,41 +118,49 @@ export class Promoter {
           this.#parts.log.warn({ obstacle }, 'promotion is blocked; retrying');
         }
         if (error instanceof BlockedPromotion && (await wait.isOver(error.blocker))) {
-          void this.#withholdScore();
+          this.#withholdScore();
           throw error;
         }
         await sleep(pause);
-        if (!this.#state.isActive) throw error;
+        if (!this.#parts.store.isActive) throw error;
       }
     }
   }
 
-  /** See `blocked-promotion.ts`. Never throws. */
-  async #withholdScore(): Promise<void> {
-    const [{ publisher }, { log }, began] = [this.#state, this.#parts, monotonic()];
-    if (publisher.isScoreWithheld) return;
+  /** See `blocked-promotion.ts`. */
+  #withholdScore(): void {
+    const { store, log } = this.#parts;
+    if (store.model.blocked_at !== undefined) return;
     log.warn('promotion postponed, so that Pacemaker can fence and recover other resources');
-    publisher.withholdScore(true);
-    this.#state.publish();
-    do
-      await sleep(
-        monotonic() - began < limits.fencing_fast_poll_for_ms ? limits.fencing_poll_ms : limits.tick_ms,
-      );
-    while (this.#state.isActive && (await this.#coordinator.isPromotionBlocked().catch(() => true)));
-    publisher.withholdScore(false);
-    this.#state.refreshSoon();
+    this.#state.publish({ blocked_at: monotonic() });
+  }
+
+  /** Offers the score again once the obstacle is gone. */
+  async checkBlocked(): Promise<void> {
+    if (this.#parts.store.isActive && (await this.#coordinator.isPromotionBlocked())) return;
+    await this.#state.queue.run(() => this.#state.refresh()).catch(() => undefined);
+    this.#parts.store.update({ blocked_at: undefined });
+  }
+
+  /** See `early-resume.ts`. */
+  resumeEarly(): void {
+    const { local, earlyResume } = this.#state;
+    this.#state.enqueue(async () => {
+      if (this.#parts.store.isActive && local.session)
+        await earlyResume.begin(local.session, () => local.record());
+    });
   }
 
   async #promoteOnce(deadline: number): Promise<Promoted> {
     const session = this.#state.requireSession();
-    const { launch, stateStore, log } = this.#parts;
+    const { stateStore, log } = this.#parts;
     const max_ms = Math.min(deadline - monotonic() - limits.promote_reserve_ms, limits.cluster_tool_max_ms);
-    const snapshot = queryCluster(launch, 'others', { max_ms });
+    const snapshot = queryCluster(this.#parts, 'others', { max_ms });
     const wasPending = await this.#state.endEarlyResume();
     const engine = await this.#state.local.observe(session);
     // If the guest already runs, do not wait for a state write.
     const durable = engine.role === 'primary' ? stateStore.known() : await stateStore.saveAfter(engine);
-    const isAnswered = engine.state !== 'empty' || (await this.#state.publisher.queryPeerStates());
+    const isAnswered = engine.state !== 'empty' || (await this.#state.bootWatch.query());
     const decision = this.#decide(engine, durable);
     if (decision.kind === 'already') {
       if (wasPending) void this.#coordinator.transferConstraint(engine, snapshot);
@@ -204,8 +198,8 @@ export class Promoter {
     }
     const early = { ...begun, outdated_through: engine.generation };
     await tickets.withGrant('early', () => resumeGuest(session, stateStore, early, timeoutMs));
-    this.#state.holdCibWrites(limits.cib_hold_promotion_ms);
-    void this.#witness.announceUntilFenced(unfenced);
+    this.#parts.store.holdCibWrites(limits.cib_hold_promotion_ms);
+    this.#parts.store.update({ unfenced: { node: unfenced, at: monotonic() } });
   }
 
   /**

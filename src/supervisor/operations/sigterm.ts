@@ -3,26 +3,30 @@
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { hasPendingSigterm } from '../../common/process-identity.js';
-import type { ShutdownMode } from '../../engine/power-off.js';
 import type { FencingCoordinator } from '../fencing/fencing-coordinator.js';
 import type { EngineSession } from '../process/engine-session.js';
-import type { ResourceState, SupervisorParts } from '../instance/resource-state.js';
+import type { ResourceState } from '../instance/resource-state.js';
 import { valuesInEffect } from '../cluster/values-in-effect.js';
-
-type Stop = (shutdownMs: number, mode: ShutdownMode) => Promise<void>;
+import type { SupervisorParts } from '../cluster/parts.js';
+import type { Stopper } from './stop.js';
 
 export class SigtermWatch {
   readonly #parts: SupervisorParts;
   readonly #state: ResourceState;
   readonly #coordinator: FencingCoordinator;
-  readonly #stop: Stop;
+  readonly #stopper: Stopper;
   #result: Promise<boolean> | undefined;
 
-  constructor(parts: SupervisorParts, state: ResourceState, coordinator: FencingCoordinator, stop: Stop) {
+  constructor(
+    parts: SupervisorParts,
+    state: ResourceState,
+    coordinator: FencingCoordinator,
+    stopper: Stopper,
+  ) {
     this.#parts = parts;
     this.#state = state;
     this.#coordinator = coordinator;
-    this.#stop = stop;
+    this.#stopper = stopper;
   }
 
   /**
@@ -47,7 +51,7 @@ export class SigtermWatch {
       (['protected', 'frozen'].includes(engine.state) &&
         !this.#coordinator.hasOutdateNotice(engine.generation));
     // A shutdown of the guest would end its replica too. After a kill, Pacemaker can promote that replica.
-    if (!this.#state.isStopRequested && mayHaveReplica) {
+    if (!this.#parts.store.isIn('stop') && mayHaveReplica) {
       this.#state.abandon(new AgentError('engine-failed', 'the engine or QEMU received SIGTERM'));
       await this.#state.queue.run(() => Promise.resolve());
       return false;
@@ -58,7 +62,7 @@ export class SigtermWatch {
       'force_stop',
       'shutdown_mode',
     );
-    await this.#stop(force_stop ? 0 : limits.sigterm_shutdown_ms, shutdown_mode);
+    await this.#stopper.stop(force_stop ? 0 : limits.sigterm_shutdown_ms, shutdown_mode);
     return true;
   }
 }

@@ -2,18 +2,27 @@ import { monotonic } from '../../common/clock.js';
 import { limits } from '../../common/limits.js';
 import type { ShutdownMode } from '../../engine/power-off.js';
 import type { FencingCoordinator } from '../fencing/fencing-coordinator.js';
-import type { ResourceState, SupervisorParts } from '../instance/resource-state.js';
+import type { ResourceState } from '../instance/resource-state.js';
 import { requestEarlyShutdown, shutDownGuest } from './shut-down-guest.js';
 import { stopEngine } from './stop-engine.js';
+import type { SupervisorParts } from '../cluster/parts.js';
+import type { WitnessCoordinator } from '../witness/witness-coordinator.js';
 
 /** Runs the stop operation, after the operations that are already queued. */
 export class Stopper {
   readonly #parts: SupervisorParts;
   readonly #state: ResourceState;
   readonly #coordinator: FencingCoordinator;
+  readonly #witness: WitnessCoordinator;
   #stopped: Promise<void> | undefined;
 
-  constructor(parts: SupervisorParts, state: ResourceState, coordinator: FencingCoordinator) {
+  constructor(
+    parts: SupervisorParts,
+    state: ResourceState,
+    coordinator: FencingCoordinator,
+    witness: WitnessCoordinator,
+  ) {
+    this.#witness = witness;
     this.#parts = parts;
     this.#state = state;
     this.#coordinator = coordinator;
@@ -33,33 +42,39 @@ export class Stopper {
 
   #stop(shutdownMs: number, mode: ShutdownMode): Promise<void> {
     const deadline = monotonic() + shutdownMs;
-    this.#state.requestStop();
+    const [{ store, attributes, log }, { local, cleanup }] = [this.#parts, this.#state];
+    // Do not abandon a command that an earlier stop has sent.
+    if (!store.isIn('stop')) local.session?.abandonCommand();
+    store.begin('stop');
+    local.session?.expectEnd();
     // A hung state write blocks the queue. Request the shutdown anyway, to avoid a forced power-off.
     let asked = Promise.resolve(false);
     const early = setTimeout(() => {
-      const { session } = this.#state.local;
-      if (this.#state.phase === 'running' && session && shutdownMs > 0)
-        asked = requestEarlyShutdown(session, this.#parts.log, mode);
+      const { session } = local;
+      if (store.model.phase === 'running' && session && shutdownMs > 0)
+        asked = requestEarlyShutdown(session, log, mode);
     }, limits.slow_request_ms);
     return this.#state.queue.run(async () => {
       clearTimeout(early);
       const isAsked = await asked;
-      const wasLost = this.#state.beginStop();
-      const { session } = this.#state.local;
+      const wasLost = store.model.phase === 'lost';
+      store.update({ phase: 'stopping' });
+      const { session } = local;
       if (session) {
         if (shutdownMs > 0 && !wasLost) {
           const hasOutdateNotice = (generation: number) => this.#coordinator.hasOutdateNotice(generation);
           await shutDownGuest(session, { ...this.#parts, hasOutdateNotice }, deadline, isAsked, mode);
         }
-        const graceful = await stopEngine(session, this.#parts, this.#state.local);
-        if (graceful) this.#state.local.noteWritesSettled();
+        const graceful = await stopEngine(session, this.#parts, local);
+        if (graceful) local.noteWritesSettled();
+        await cleanup.end(session);
         // Once the guest is dead, clear the flag so that a later monitor does not report a failed primary.
-        if (await this.#state.endStop()) this.#state.local.notePromoted(false);
-        await this.#state.local.record();
+        if (cleanup.areGone) local.notePromoted(false);
+        await local.record();
       }
-      const { publisher, outdateRequest, bootWatch } = this.#state;
-      await Promise.all([publisher.withdrawn(), outdateRequest.withdraw(), bootWatch.stop()]);
-      this.#parts.log.info('stopped');
+      await Promise.all([attributes.settle(), this.#state.withdrawRequest(), this.#state.bootWatch.stop()]);
+      await this.#witness.withdraw();
+      log.info('stopped');
     });
   }
 }

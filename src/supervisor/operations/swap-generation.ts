@@ -1,6 +1,5 @@
-import { attributeName } from '../../common/node-attributes.js';
-import { queryAttributes } from '../../pacemaker/tools.js';
 import { parseNodeState } from '../../state/attribute.js';
+import type { ClusterReader } from '../cluster/cluster-reader.js';
 
 /**
  * Chooses the generation that the switchover target starts after a role reversal. The target must already publish its
@@ -9,13 +8,10 @@ import { parseNodeState } from '../../state/attribute.js';
  * @returns undefined if the target does not report a replica
  */
 export async function chooseSwapGeneration(
-  resource: string,
+  cluster: ClusterReader,
   secondary: string | null,
   known: number,
 ): Promise<number | undefined> {
-  const attributes = await queryAttributes(attributeName('node_state', resource)).catch(
-    () => new Map<string, string>(),
-  );
-  const published = parseNodeState(attributes.get(secondary ?? ''));
+  const published = parseNodeState((await cluster.attribute('node_state')).get(secondary ?? ''));
   return published?.role === 'replica' ? Math.max(published.generation, known) + 1 : undefined;
 }

@@ -1,6 +1,5 @@
 // Applies the addresses and the transport of the sync link to the running engine.
 import { isDeepStrictEqual } from 'node:util';
-import { attributeName } from '../../common/node-attributes.js';
 import { AgentError } from '../../common/error.js';
 import { transportOf } from '../../config/engine-spec.js';
 import { addressesOf } from '../../config/sync-addresses.js';
@@ -11,14 +10,16 @@ import { namesOfNodes } from '../../pacemaker/cib.js';
 import type { ParameterValues } from '../../pacemaker/parameters.js';
 import { vmResources } from '../../pacemaker/resources.js';
 import { parsePort, reservationOf } from '../../pacemaker/sync-ports.js';
-import { cib, cibNodes, setPrivateAttribute } from '../../pacemaker/tools.js';
+import { cib, cibNodes } from '../../pacemaker/tools.js';
 import type { SettingsRecord } from '../../state/settings-record.js';
 import { readSyncRecord, writeSyncRecord } from '../../state/sync-record.js';
 import { peersToDial, peersToFence, type BootSettings } from './decide-peers.js';
 import { olderReleaseReason, type LiveEngine, type LiveEngineParts } from './live-engine.js';
 import type { Instances } from './peer-settings.js';
+import type { OwnAttributes } from '../cluster/own-attributes.js';
 
 export interface LinkContext extends LiveEngineParts {
+  readonly attributes: OwnAttributes;
   readonly engine: LiveEngine;
   readonly status: EngineStatus | undefined;
   readonly instances: Instances;
@@ -65,9 +66,7 @@ export async function applyAddresses(
   if (!isDeepStrictEqual(after, before)) {
     await writeSyncRecord(paths, after);
     const report = JSON.stringify({ port, link: known.corosync_link });
-    await setPrivateAttribute(attributeName('endpoint', launch.resource), launch.node, report).catch(
-      () => undefined,
-    );
+    await context.attributes.send('endpoint', report).catch(() => undefined);
   }
   return { ends, port };
 }

@@ -1,9 +1,8 @@
 // Each instance publishes the settings that it uses in a private node attribute. They can differ from the configuration,
 // because a node may have rejected a change or may not have received it yet.
 import * as v from 'valibot';
-import { attributeName } from '../../common/node-attributes.js';
-import { queryAttributes } from '../../pacemaker/tools.js';
 import { parseNodeState, type NodeState } from '../../state/attribute.js';
+import type { ClusterReader } from '../cluster/cluster-reader.js';
 
 /** How a node's domain XML compares with the one that its instance started with. `unusable`: it is missing or invalid. */
 const domainState = v.picklist(['current', 'edited', 'unusable']);
@@ -28,10 +27,10 @@ export interface Instance {
 /** The running instances, by node. Empty if the cluster does not answer. */
 export type Instances = ReadonlyMap<string, Instance>;
 
-export async function queryInstances(resource: string): Promise<Instances> {
+export async function queryInstances(cluster: ClusterReader, max_age_ms = 0): Promise<Instances> {
   const [states, published] = await Promise.all([
-    queryAttributes(attributeName('node_state', resource)),
-    queryAttributes(attributeName('settings', resource)),
+    cluster.attribute('node_state', max_age_ms),
+    cluster.attribute('settings'),
   ]);
   const instances = new Map<string, Instance>();
   for (const [node, text] of states) {

@@ -1,5 +1,4 @@
 import { isDeepStrictEqual } from 'node:util';
-import { attributeName } from '../../common/node-attributes.js';
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
@@ -15,26 +14,26 @@ import {
   valuesOf,
   type ParameterTexts,
 } from '../../pacemaker/parameter-texts.js';
-import type { ParameterValues } from '../../pacemaker/parameters.js';
-import { setPrivateAttribute } from '../../pacemaker/tools.js';
 import { readSettingsRecord, writeSettingsRecord, type SettingsRecord } from '../../state/settings-record.js';
 import type { ResourceState } from '../instance/resource-state.js';
 import { applySettings } from './apply-settings.js';
 import { bootsDifferently, lagsBehind } from './decide-peers.js';
 import { DomainWatch } from './domain-watch.js';
-import { LiveEngine, type LiveEngineParts } from './live-engine.js';
+import { LiveEngine } from './live-engine.js';
 import { guestInstance, queryInstances, type Instances, type PublishedSettings } from './peer-settings.js';
+import type { SupervisorParts } from '../cluster/parts.js';
+import type { WitnessCoordinator } from '../witness/witness-coordinator.js';
 
 /**
  * Keeps the running instance in line with the parameters that the actions record, the sources of the sync addresses,
- * and the key file. It polls, because Pacemaker sends no reload for the last two, or to a node that it has just demoted.
+ * and the key file.
  */
 export class SettingsReconciler {
-  readonly #parts: LiveEngineParts;
+  readonly #parts: SupervisorParts;
   readonly #state: ResourceState;
   readonly #engine: LiveEngine;
   readonly #domain: DomainWatch;
-  readonly #configureWitness: (values: ParameterValues) => Promise<void>;
+  readonly #witness: WitnessCoordinator;
   readonly #queue = new SerialQueue();
   /** The state directory may hang, so its writes do not block a pass. */
   readonly #durableWrites = new SerialQueue();
@@ -43,19 +42,13 @@ export class SettingsReconciler {
   #configured: ParameterTexts | undefined;
   /** The result of the last successful query. */
   #instances: Instances | undefined;
-  #checkedAt = -Infinity;
-  #changedAt = -Infinity;
+  /** Why the agent of an earlier release could not apply the last parameter change. */
+  #reloadError: string | undefined;
   #isRestartDue = false;
-  #isDomainEdited = false;
   #bootCheck: { readonly texts: ParameterTexts; readonly at: number; readonly error?: string } | undefined;
 
-  /** @param configureWitness receives the values in effect after each pass */
-  constructor(
-    parts: LiveEngineParts,
-    state: ResourceState,
-    configureWitness: (values: ParameterValues) => Promise<void>,
-  ) {
-    this.#configureWitness = configureWitness;
+  constructor(parts: SupervisorParts, state: ResourceState, witness: WitnessCoordinator) {
+    this.#witness = witness;
     this.#parts = parts;
     this.#state = state;
     this.#engine = new LiveEngine(parts);
@@ -63,7 +56,8 @@ export class SettingsReconciler {
   }
 
   /** Why the first rejected parameter change is not in effect. */
-  get rejection(): string | undefined {
+  get unheeded(): string | undefined {
+    if (this.#reloadError !== undefined) return this.#reloadError;
     const { rejected = {}, values = {} } = this.#record ?? {};
     const name = Object.keys(rejected).find((one) => (values[one] ?? '') !== (this.#configured?.[one] ?? ''));
     return name === undefined ? undefined : `${rejected[name] ?? ''}: the previous values remain in effect`;
@@ -74,10 +68,22 @@ export class SettingsReconciler {
     return this.#isRestartDue && this.#state.local.seen?.state === 'empty';
   }
 
-  tick(): void {
-    if (!this.#queue.idle) return;
-    const isDue = monotonic() - this.#checkedAt >= this.#interval();
-    if (isDue || !isDeepStrictEqual(this.#readConfigured(), this.#configured)) void this.reconcile();
+  /** Applies the parameters that an action has recorded without a request. */
+  checkParameters(): void {
+    if (this.#queue.idle && !isDeepStrictEqual(this.#readConfigured(), this.#configured))
+      void this.reconcile();
+  }
+
+  noteReloadError(why: string): void {
+    this.#reloadError = why;
+    this.#parts.log.error(why);
+  }
+
+  /** @returns why a recorded parameter value is not in effect */
+  async applyParameters(): Promise<string | undefined> {
+    this.#reloadError = undefined;
+    await this.reconcile();
+    return this.unheeded;
   }
 
   /** Publishes an edit of the domain XML without delay. An empty instance needs that, because another node may boot the guest. */
@@ -85,25 +91,14 @@ export class SettingsReconciler {
     if ((await this.#domain.hasChanged()) && this.#queue.idle) await this.reconcile();
   }
 
-  #interval(): number {
-    const { state } = this.#state.local.seen ?? {};
-    const isChanging = monotonic() - this.#changedAt < limits.settings_poll_ms;
-    const mayNeedRestart =
-      state === 'empty' && (Boolean(this.#record?.pending.length) || this.#isDomainEdited);
-    if (isChanging || mayNeedRestart) return limits.settings_changing_poll_ms;
-    return state === 'solo' || state === 'frozen'
-      ? limits.settings_unprotected_poll_ms
-      : limits.settings_poll_ms;
-  }
-
   /** Runs one pass. Never throws. */
-  reconcile(): Promise<void> {
+  reconcile(max_age_ms = 0): Promise<void> {
     return this.#queue.run(async () => {
-      if (!this.#state.isActive) return;
-      await this.#pass().catch((error: unknown) => {
-        if (this.#state.isActive) this.#parts.log.warn(`failed to apply the settings: ${messageOf(error)}`);
+      if (!this.#parts.store.isActive) return;
+      await this.#pass(max_age_ms).catch((error: unknown) => {
+        if (this.#parts.store.isActive)
+          this.#parts.log.warn(`failed to apply the settings: ${messageOf(error)}`);
       });
-      this.#checkedAt = monotonic();
     });
   }
 
@@ -112,6 +107,7 @@ export class SettingsReconciler {
     return this.#queue.run(async () => {
       await this.#engine.setTuning(tuning);
       await this.#engine.setLogLevel(log_level);
+      this.#reloadError = undefined;
     });
   }
 
@@ -123,16 +119,16 @@ export class SettingsReconciler {
     return env && textsOf(env);
   }
 
-  async #pass(): Promise<void> {
-    const { paths, launch } = this.#parts;
+  async #pass(max_age_ms: number): Promise<void> {
+    const { paths, launch, store, cluster } = this.#parts;
     const configured = this.#readConfigured();
-    if (this.#configured && !isDeepStrictEqual(configured, this.#configured)) this.#changedAt = monotonic();
+    if (this.#configured && !isDeepStrictEqual(configured, this.#configured))
+      store.update({ settings_changed_at: monotonic() });
     this.#configured = configured;
     if (!configured) return;
     const record = this.#record ?? (await readSettingsRecord(paths.run_dir)) ?? (await this.#firstRecord());
     const domain = await this.#domain.judge(() => bootProblem(valuesOf(launch.resource, record.values)));
-    this.#isDomainEdited = domain === 'edited';
-    const instances = await queryInstances(launch.resource);
+    const instances = await queryInstances(cluster, max_age_ms);
     const shared = coldBootNames.filter((name) => !launch.local_parameters?.includes(name));
     const own = { values: record.values, shared, domain };
     const status = this.#state.local.seen;
@@ -141,7 +137,7 @@ export class SettingsReconciler {
     this.#instances = known;
     const context = { ...this.#parts, engine: this.#engine, status, instances: known, own, record };
     const applied = await applySettings(context, configured);
-    if (!this.#state.isActive) return;
+    if (!this.#parts.store.isActive) return;
     const guest = guestInstance(instances, launch.node);
     this.#isRestartDue =
       guest?.role === 'primary' &&
@@ -149,9 +145,10 @@ export class SettingsReconciler {
       (bootsDifferently(launch.resource, own, guest.settings) || lagsBehind(own, guest.settings));
     await this.#publish({ listen: applied.ends.listen, values: applied.values, shared, domain }, instances);
     await this.#save(await this.#checkPending(applied, configured));
+    store.update({ has_pending_settings: domain === 'edited' || Boolean(this.#record?.pending.length) });
     // A reload must not wait for name lookups or for a witness.
     const values = valuesOf(launch.resource, applied.values);
-    void this.#witnessUpdates.run(() => this.#configureWitness(values));
+    void this.#witnessUpdates.run(() => this.#witness.configure(values));
   }
 
   async #firstRecord(): Promise<SettingsRecord> {
@@ -162,12 +159,11 @@ export class SettingsReconciler {
   }
 
   async #publish(settings: PublishedSettings, instances: Instances): Promise<void> {
-    const { resource, node } = this.#parts.launch;
-    if (isDeepStrictEqual(instances.get(node)?.settings, settings)) return;
-    // The next pass repeats a failed update.
-    await setPrivateAttribute(attributeName('settings', resource), node, JSON.stringify(settings)).catch(
-      () => undefined,
-    );
+    const { launch, store, attributes } = this.#parts;
+    store.update({ settings: JSON.stringify(settings) });
+    if (!isDeepStrictEqual(instances.get(launch.node)?.settings, settings))
+      await attributes.verify('settings');
+    await attributes.settle(['settings']);
   }
 
   /** Rejects pending values with which the guest could not boot. The check runs QEMU, so its result is reused. */
@@ -187,13 +183,13 @@ export class SettingsReconciler {
   }
 
   async #save(record: SettingsRecord): Promise<void> {
-    const { paths, log } = this.#parts;
+    const { paths, store, log } = this.#parts;
     const previous = this.#record;
     if (isDeepStrictEqual(record, previous)) return;
     for (const [parameter, reason] of Object.entries(record.rejected))
       if (previous?.rejected[parameter] !== reason)
         log.error({ parameter }, `${reason}: the previous values remain in effect`);
-    if (previous) this.#changedAt = monotonic();
+    if (previous) store.update({ settings_changed_at: monotonic() });
     this.#record = record;
     await writeSettingsRecord(paths.run_dir, record);
     // Without this copy, a later start can still use the values of the running guest.

@@ -1,7 +1,5 @@
 import * as v from 'valibot';
-import { attributeName } from '../../common/node-attributes.js';
 import { monotonic } from '../../common/clock.js';
-import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import {
   decideArming,
@@ -13,7 +11,6 @@ import {
 } from '../../fencing/arming.js';
 import type { ParameterValues } from '../../pacemaker/parameters.js';
 import { corosyncMembers } from '../../pacemaker/quorum-votes.js';
-import { queryAttributes } from '../../pacemaker/tools.js';
 import type { Arming } from '../../state/arming-record.js';
 import { parseNodeState } from '../../state/attribute.js';
 import {
@@ -23,7 +20,7 @@ import {
   type WitnessStatus,
 } from '../../state/witness-attribute.js';
 import { witnessLimits } from '../../witness/limits.js';
-import type { ResourceState, SupervisorParts } from '../instance/resource-state.js';
+import type { ResourceState } from '../instance/resource-state.js';
 import { ticketTrouble } from './assess-ticket.js';
 import type { TicketKeeper } from './ticket-keeper.js';
 import { takeTicket, type NewTicketStep } from './take-ticket.js';
@@ -33,6 +30,7 @@ import {
   type UsableSettings,
   type WitnessSettings,
 } from './witness-settings.js';
+import type { SupervisorParts } from '../cluster/parts.js';
 
 interface NewTicket {
   readonly step: NewTicketStep;
@@ -60,10 +58,8 @@ export class Armer {
   #partner: string | undefined;
   /** The primary does not reach most of the votes, although the issuer of its ticket answers. */
   #lacksMajority = false;
-  #isBusy = false;
   /** The steps follow quickly for a while after this time. */
   #changedAt = monotonic();
-  #polledAt = -Infinity;
   #logged = '';
 
   constructor(parts: SupervisorParts, state: ResourceState, tickets: TicketKeeper) {
@@ -109,10 +105,11 @@ export class Armer {
     };
   }
 
-  /** Runs a step if one is due. Call it on each tick and each heartbeat. Never throws. */
+  /** Reports the status, and whether steps are left. Call it on each tick and each heartbeat. Never throws. */
   poke(): void {
+    const { store } = this.#parts;
     if (!this.#settings && !this.#tickets.own) {
-      if (this.#parts.attributes.of.witness.wanted !== null) this.#parts.attributes.of.witness.want(null);
+      store.update({ arming_at: undefined, ...(store.model.witness && { witness: null }) });
       return;
     }
     const partner = partnerOf(this.#state.local.seen);
@@ -120,25 +117,11 @@ export class Armer {
       [this.#partner, this.#obstacle, this.#changedAt] = [partner, undefined, monotonic()];
     this.#report();
     if (this.#isSteady) this.#changedAt = monotonic();
-    const isDue =
-      monotonic() - this.#polledAt >= (this.#isChanging ? limits.arming_fast_poll_ms : limits.arming_poll_ms);
-    if (this.#isBusy || !isDue || (this.#isSteady && !this.#isContactOld)) return;
-    [this.#isBusy, this.#polledAt] = [true, monotonic()];
-    void this.#step()
-      .catch((error: unknown) => {
-        this.#parts.log.debug({ error: messageOf(error) }, 'arming step skipped');
-      })
-      .finally(() => {
-        this.#isBusy = false;
-        this.#report();
-      });
+    store.update({ arming_at: this.#isSteady && !this.#isContactOld ? undefined : this.#changedAt });
   }
 
-  /** Deletes the attribute after a stop. The node state attribute then gives the consent. Waits a limited time. */
-  async withdraw(): Promise<void> {
-    if (this.#parts.attributes.of.witness.wanted === null) return;
-    this.#parts.attributes.of.witness.want(null);
-    await this.#parts.attributes.of.witness.settle(limits.cluster_tool_ms);
+  async step(): Promise<void> {
+    await this.#step().finally(this.poke.bind(this));
   }
 
   get #isChanging(): boolean {
@@ -157,7 +140,8 @@ export class Armer {
   /** Both nodes are armed, as far as this node knows. */
   get #isSteady(): boolean {
     const [{ own, heartbeat }, { seen }] = [this.#tickets, this.#state.local];
-    if (own?.stage !== 'armed' || !this.#state.isActive || heartbeat?.view?.peer_armed !== true) return false;
+    if (own?.stage !== 'armed' || !this.#parts.store.isActive || heartbeat?.view?.peer_armed !== true)
+      return false;
     return holdsCopy(own, seen) && seen?.peer.connections === own.connections && this.#trouble === undefined;
   }
 
@@ -186,7 +170,8 @@ export class Armer {
       ...(status ?? UNUSED),
       ...(own && { arming: v.parse(armingState, own) }),
     };
-    if (this.#state.phase !== 'stopping') this.#parts.attributes.of.witness.want(JSON.stringify(report));
+    if (this.#parts.store.model.phase !== 'stopping')
+      this.#parts.store.update({ witness: JSON.stringify(report) });
     const text =
       report.reason === null
         ? `armed with the witness on ${report.host ?? ''}`
@@ -197,21 +182,19 @@ export class Armer {
   }
 
   async #step(): Promise<void> {
-    const { resource, node: me } = this.#parts.launch;
+    const { launch, cluster, attributes } = this.#parts;
+    const me = launch.node;
     // The query below may wait for Corosync. Giving a ticket up needs no answer.
     await this.#advance({ theirs: undefined, peer_state: undefined });
     const { own, heartbeat } = this.#tickets;
     const peer = (heartbeat ? undefined : this.#partner) ?? own?.peer;
     if (peer === undefined || this.#isSteady) return;
-    const reports = await queryAttributes(attributeName('witness', resource));
-    if (reports.get(me) !== this.#parts.attributes.of.witness.wanted)
-      void this.#parts.attributes.of.witness.verify();
+    const reports = await cluster.attribute('witness');
+    if (reports.get(me) !== attributes.wanted('witness')) void attributes.verify('witness');
     const report = parseWitnessReport(reports.get(peer));
     const theirs = report?.arming;
     const states =
-      heartbeat || theirs?.stage === 'offered'
-        ? await queryAttributes(attributeName('node_state', resource))
-        : undefined;
+      heartbeat || theirs?.stage === 'offered' ? await cluster.attribute('node_state') : undefined;
     const next = await this.#advance({ theirs, peer_state: parseNodeState(states?.get(peer)) });
     if (next?.step.peer === peer) await this.#take(next.step, next.engine);
     // The rest concerns a pair that has stopped making progress.
@@ -256,8 +239,7 @@ export class Armer {
     const { settings } = this;
     if (!settings) return;
     // The peer must not take an earlier value of the node state attribute for this node's consent.
-    await this.#parts.attributes.of.node_state.settle(limits.cluster_tool_ms);
-    if (!this.#parts.attributes.of.node_state.isSettled) return;
+    if (!(await this.#parts.attributes.settle(['node_state']))) return;
     const taken = await takeTicket(this.#tickets.client, settings, this.#parts.launch, step, engine);
     this.#obstacle = typeof taken === 'string' ? taken : undefined;
     if (typeof taken === 'string') return;

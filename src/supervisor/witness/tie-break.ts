@@ -25,8 +25,7 @@ export class TieBreak {
     this.#preference = new AttributeReconciler(
       {
         read: async () => ((await hasPreference(run_dir)) ? PREFERRED : undefined),
-        set: () => preferNode(run_dir),
-        remove: () => withdrawPreference(run_dir),
+        write: (value) => (value === null ? withdrawPreference(run_dir) : preferNode(run_dir)),
       },
       (message) => {
         log.warn(`failed to update the quorum device's preference for this node: ${message}`);

@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from '../../common/clock.js';
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
@@ -9,11 +8,12 @@ import type { ClusterView } from '../../pacemaker/cluster-view.js';
 import { clusterView } from '../../pacemaker/dc-query.js';
 import type { ParameterValues } from '../../pacemaker/parameters.js';
 import { witnessLimits } from '../../witness/limits.js';
-import type { ResourceState, SupervisorParts } from '../instance/resource-state.js';
+import type { ResourceState } from '../instance/resource-state.js';
 import { Armer } from './armer.js';
 import { whyNotDisarm } from './decide-disarm.js';
 import { TicketKeeper } from './ticket-keeper.js';
 import { TieBreak } from './tie-break.js';
+import type { SupervisorParts } from '../cluster/parts.js';
 
 /** Everything that one instance does with a witness. Without the parameter, it opens no socket and runs no tool. */
 export class WitnessCoordinator {
@@ -22,15 +22,11 @@ export class WitnessCoordinator {
   readonly #parts: SupervisorParts;
   readonly #state: ResourceState;
   readonly #tieBreak: TieBreak;
-  readonly #continueAlone: () => Promise<void>;
-  #isContinuing = false;
   #silentSince: number | undefined;
 
-  /** @param continueAlone makes the primary run unprotected with the grant, if it may */
-  constructor(parts: SupervisorParts, state: ResourceState, continueAlone: () => Promise<void>) {
+  constructor(parts: SupervisorParts, state: ResourceState) {
     this.#parts = parts;
     this.#state = state;
-    this.#continueAlone = continueAlone;
     this.tickets = new TicketKeeper(parts.paths, () => {
       this.#afterBeat();
     });
@@ -45,9 +41,11 @@ export class WitnessCoordinator {
     await this.#tieBreak.verify();
   }
 
-  /** Removes the attribute and the tie-break after a stop. Waits a limited time. */
+  /** Removes the attribute and the tie-break after a stop. The node state then gives the consent. Waits a limited time. */
   async withdraw(): Promise<void> {
-    await Promise.all([this.armer.withdraw(), this.#tieBreak.withdraw()]);
+    const { store, attributes } = this.#parts;
+    if (store.model.witness) store.update({ witness: null });
+    await Promise.all([attributes.settle(['witness']), this.#tieBreak.withdraw()]);
   }
 
   /** Call this on each tick and after each refresh. Never throws. */
@@ -55,10 +53,10 @@ export class WitnessCoordinator {
     this.armer.poke();
     const needsTieBreak = this.armer.settings?.needs_tie_break === true;
     if (!needsTieBreak && !this.#tieBreak.isWanted) return;
-    const { phase, local } = this.#state;
+    const [{ phase, is_grant_due = false }, { local }] = [this.#parts.store.model, this.#state];
     const hasOnlyCopy =
       phase === 'running' && ['solo', 'syncing', 'parked'].includes(local.seen?.state ?? '');
-    this.#tieBreak.want(needsTieBreak && (hasOnlyCopy || this.#isContinuing || this.#expectsGrant));
+    this.#tieBreak.want(needsTieBreak && (hasOnlyCopy || is_grant_due || this.#expectsGrant));
   }
 
   /** True while the witness confirms that it hears only this primary. The preference must precede the grant. */
@@ -108,7 +106,7 @@ export class WitnessCoordinator {
   /** True for a limited time after the witness has stopped hearing the peer, unless it has granted the ticket. */
   get awaitsPromotion(): boolean {
     const { own, heartbeat } = this.tickets;
-    return own?.stage === 'armed' && this.#state.isCibHeld && !heartbeat?.view?.granted;
+    return own?.stage === 'armed' && this.#parts.store.isCibHeld && !heartbeat?.view?.granted;
   }
 
   /**
@@ -146,6 +144,7 @@ export class WitnessCoordinator {
       this.#parts.log.warn('the operator has discarded the replica for a cold boot');
       return undefined;
     });
+    this.#state.refreshSoon();
   }
 
   async #refuseIfConnected(peer: string): Promise<void> {
@@ -168,17 +167,31 @@ export class WitnessCoordinator {
    * Follows a promotion that did not wait for the fencing. The old primary may still release packets that were
    * acknowledged, and a switch would then send the guest's traffic to its port. Never throws.
    */
-  async announceUntilFenced(peer: string): Promise<void> {
-    const { resource, node } = this.#parts.launch;
-    for (let isPending = true; isPending;) {
-      await sleep(limits.announce_ms, undefined, { ref: false });
-      if (!this.#state.isActive || !runsGuest(this.#state.local.seen?.state)) return;
-      const cluster = await clusterView(resource, node, limits.cluster_tool_ms).catch(() => undefined);
-      isPending = cluster === undefined || cluster.nodes.get(peer)?.awaits_fencing === true;
-      await this.#state.local.session?.announce().catch((error: unknown) => {
-        this.#parts.log.warn(`failed to announce the guest on its network: ${messageOf(error)}`);
+  async announce(): Promise<void> {
+    const [{ launch, store, log }, { local }] = [this.#parts, this.#state];
+    const { unfenced } = store.model;
+    let isPending = false;
+    if (unfenced && store.isActive && runsGuest(local.seen?.state)) {
+      const cluster = await clusterView(launch.resource, launch.node, limits.cluster_tool_ms).catch(
+        () => undefined,
+      );
+      isPending = cluster === undefined || cluster.nodes.get(unfenced.node)?.awaits_fencing === true;
+      await local.session?.announce().catch((error: unknown) => {
+        log.warn(`failed to announce the guest on its network: ${messageOf(error)}`);
       });
     }
+    if (!isPending && unfenced === store.model.unfenced) store.update({ unfenced: undefined });
+  }
+
+  /**
+   * Makes the primary run unprotected once the grant is due. A short token can end the peer's membership before that, so
+   * the tie-break is checked first.
+   */
+  async useGrant(primary: { continueEarly(): Promise<void> }): Promise<void> {
+    const isDue = this.#peer_silent_ms >= witnessLimits.silence_ms;
+    await (isDue ? primary.continueEarly() : this.#winsTie()).finally(() => {
+      this.#parts.store.update({ is_grant_due: false });
+    });
   }
 
   #afterBeat(): void {
@@ -186,13 +199,7 @@ export class WitnessCoordinator {
     this.#silentSince = this.#isPeerSuspect ? (this.#silentSince ?? monotonic()) : undefined;
     // The peer may have failed, and Pacemaker is about to promote its guests.
     if (monotonic() - (this.#silentSince ?? -Infinity) < limits.cib_hold_detection_ms)
-      this.#state.holdCibWrites(witnessLimits.reply_ms);
-    if (!this.#expectsGrant || this.#isContinuing) return;
-    this.#isContinuing = true;
-    // A short token can end the peer's membership before the grant is due, so the tie-break is checked first.
-    const isDue = this.#peer_silent_ms >= witnessLimits.silence_ms;
-    void (isDue ? this.#continueAlone() : this.#winsTie()).finally(() => {
-      this.#isContinuing = false;
-    });
+      this.#parts.store.holdCibWrites(witnessLimits.reply_ms);
+    if (this.#expectsGrant) this.#parts.store.update({ is_grant_due: true });
   }
 }

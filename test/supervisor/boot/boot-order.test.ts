@@ -9,10 +9,13 @@ import type { ClusterStatus } from '../../../src/pacemaker/cluster-status.js';
 import { hazardsOf } from '../../../src/pacemaker/hazards.js';
 import { recordInitialParameters } from '../../../src/pacemaker/parameter-record.js';
 import { readResourceSettings } from '../../../src/pacemaker/resource-settings.js';
+import { clusterStatus } from '../../../src/pacemaker/tools.js';
+import { ClusterReader } from '../../../src/supervisor/cluster/cluster-reader.js';
 import { BootOrder, isUp } from '../../../src/supervisor/boot/boot-order.js';
 
 const clock = vi.hoisted(() => ({ now: 0 }));
 vi.mock('../../../src/common/clock.js', () => ({ monotonic: () => clock.now }));
+vi.mock('../../../src/pacemaker/tools.js');
 
 function cluster({ vm = {}, instance = {}, node = {} } = {}): ClusterStatus {
   const idle = { pending: false, standby: false, maintenance: false };
@@ -41,8 +44,8 @@ test('a boot waits without an answer from the cluster, but not for a brief absen
   onTestFinished(() => rm(directory, { recursive: true }));
   const paths = pathsOf('app', { KEMARI_RUN_DIR: directory });
   await mkdir(paths.run_dir);
-  const read = vi.fn<() => Promise<ClusterStatus>>().mockRejectedValue(new Error('no answer'));
-  const order = new BootOrder(paths, read);
+  const read = vi.mocked(clusterStatus).mockRejectedValue(new Error('no answer'));
+  const order = new BootOrder(paths, new ClusterReader('app'));
   const after = (ms: number) => {
     clock.now += ms;
     return order.awaited();

@@ -5,6 +5,9 @@ import { promotionScores } from '../../../src/pacemaker/promotion-scores.js';
 import { queryAttribute, queryAttributes } from '../../../src/pacemaker/tools.js';
 import { diskFailoverTarget } from '../../../src/supervisor/health/hanging-disks.js';
 import { NetworkWatch } from '../../../src/supervisor/network/network-watch.js';
+import { ClusterReader } from '../../../src/supervisor/cluster/cluster-reader.js';
+import { SCHEDULE } from '../../../src/supervisor/model/schedule.js';
+import { Store } from '../../../src/supervisor/model/store.js';
 
 vi.mock('../../../src/pacemaker/tools.js', () => ({ queryAttribute: vi.fn(), queryAttributes: vi.fn() }));
 vi.mock('../../../src/pacemaker/promotion-scores.js', () => ({ promotionScores: vi.fn() }));
@@ -12,6 +15,8 @@ vi.mock('../../../src/common/clock.js', () => ({ monotonic: () => Date.now() }))
 
 const announce = vi.fn(() => Promise.resolve());
 let watch: NetworkWatch;
+let store: Store;
+let queried_at: number;
 let replica: string;
 
 function cluster(network: string, scores: [string, string], scheduled: [number, number] = [500, 1000]) {
@@ -43,6 +48,12 @@ async function tick(
     },
   };
   watch.see({ announce }, engine, isPromoted);
+  if (
+    SCHEDULE.network(store.model, { began_at: queried_at, ended_at: queried_at }, Date.now()) <= Date.now()
+  ) {
+    queried_at = Date.now();
+    await watch.query();
+  }
   await vi.advanceTimersByTimeAsync(1000);
   return watch.stance(engine);
 }
@@ -51,7 +62,15 @@ beforeEach(() => {
   vi.useFakeTimers();
   vi.clearAllMocks();
   replica = 'in sync';
-  watch = new NetworkWatch({ resource: 'vm1', node: 'n1' }, pino({ enabled: false }), () => undefined);
+  [store, queried_at] = [new Store(), -Infinity];
+  store.update({ phase: 'running' });
+  const launch = { resource: 'vm1', node: 'n1' };
+  watch = new NetworkWatch({
+    launch,
+    store,
+    cluster: new ClusterReader('vm1'),
+    log: pino({ enabled: false }),
+  });
   cluster('up', ['500', '1000']);
 });
 afterEach(() => vi.useRealTimers());

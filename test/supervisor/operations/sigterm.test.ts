@@ -4,6 +4,7 @@ import { limits } from '../../../src/common/limits.js';
 import { pathsOf } from '../../../src/common/paths.js';
 import { SerialQueue } from '../../../src/common/serial-queue.js';
 import { SigtermWatch } from '../../../src/supervisor/operations/sigterm.js';
+import { Store } from '../../../src/supervisor/model/store.js';
 
 vi.mock('../../../src/common/process-identity.js', () => ({ hasPendingSigterm: () => true }));
 
@@ -19,10 +20,14 @@ test.for([
     const [stop, abandon] = [vi.fn(() => Promise.resolve()), vi.fn()];
     const session = { engine: {}, status: () => Promise.resolve({ state, generation: 3 }) };
     const watch = new SigtermWatch(
-      { log: pino({ level: 'silent' }), paths: pathsOf('vm1', { KEMARI_RUN_DIR: '/nonexistent' }) } as never,
+      {
+        store: new Store(),
+        log: pino({ level: 'silent' }),
+        paths: pathsOf('vm1', { KEMARI_RUN_DIR: '/nonexistent' }),
+      } as never,
       { local: { session }, queue: new SerialQueue(), abandon } as never,
       { hasOutdateNotice: (generation: number) => hasNotice && generation === 3 } as never,
-      stop,
+      { stop } as never,
     );
     expect(await Promise.all([watch.check(), watch.check()])).toEqual([isClean, isClean]);
     expect(stop.mock.calls).toEqual(isClean ? [[limits.sigterm_shutdown_ms, 'acpi']] : []);

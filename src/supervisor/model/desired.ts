@@ -1,0 +1,65 @@
+import type { AttributeKey } from '../../common/node-attributes.js';
+import { runsGuest } from '../../engine/messages.js';
+import { isComplete } from '../../fencing/decide.js';
+import { decideScore } from '../../fencing/promotion/score.js';
+import { formatNodeState } from '../../state/attribute.js';
+import { formatCondition } from './condition.js';
+import { isCibHeld, type Model, type Observation } from './model.js';
+import { BANNED, scoreAttributeValue } from './score-attribute.js';
+import { statusAttributeValue } from './status-attribute.js';
+
+/** Null deletes an attribute. Undefined leaves it as it is. */
+export type AttributeValues = { readonly [Key in AttributeKey]?: string | null | undefined };
+
+/**
+ * Derives this node's attributes. They are written in the order of their keys, so the score comes first. Pure.
+ * @param score the last score that this function has derived
+ */
+export function desiredAttributes(model: Model, score: string | null, now: number): AttributeValues {
+  const { phase, observation: seen, condition } = model;
+  const { last_failure, replaced, witness, advice, candidate, forced_boot, settings } = model;
+  const isHeld = isCibHeld(model, now);
+  const protection = model.operations.includes('stop') ? null : condition && formatCondition(condition);
+  const reports = {
+    protection: isHeld ? undefined : protection,
+    ...{ last_failure, replaced, witness, advice, candidate, forced_boot, settings },
+  };
+  // state.json may still change, so the stop action publishes the node state afterwards.
+  if (phase === 'stopping') {
+    const deleted = { score: null, node_state: null, generation: null, status: null };
+    return { ...deleted, ...reports, advice: null, replaced: replaced && null, network: seen?.links && null };
+  }
+  if (!seen) return { score: phase === 'lost' ? null : undefined, ...reports };
+  const { engine, durable, readiness, frozen_since } = seen;
+  // An early resume is not in the operation history. Its replica must not be promoted before the guest is dead.
+  const runs = seen.may_run || runsGuest(engine?.state);
+  const role = runs ? 'primary' : engine && isComplete(engine) ? 'replica' : 'secondary';
+  const mayWrite = !isHeld && !seen.is_cib_held;
+  return {
+    score: desiredScore(model, seen, score, mayWrite),
+    ...(engine && seen.has_copies && { inconsistency: engine.half_copies ? 'true' : null }),
+    node_state: formatNodeState(durable, role, seen.blank_disks, seen),
+    network: seen.links,
+    ...(mayWrite && {
+      generation: engine && role !== 'secondary' ? String(engine.generation) : null,
+      status: statusAttributeValue({ phase, engine, sync: durable.sync, readiness, frozen_since }),
+    }),
+    ...reports,
+  };
+}
+
+function desiredScore(
+  { host_warning, blocked_at, top_score_need = 'none' }: Model,
+  seen: Observation,
+  score: string | null,
+  mayWrite: boolean,
+): string | null | undefined {
+  if (seen.is_score_dropped) return null;
+  const [state, is_blocked] = [seen.engine?.state, blocked_at !== undefined];
+  const liftsBan = score === BANNED && (runsGuest(state) || state === 'in-sync');
+  // These changes keep the only copy running or promotable, or let Pacemaker fence. They do not wait for a hold.
+  if (!mayWrite && top_score_need !== 'urgent' && !liftsBan && !is_blocked) return undefined;
+  const host_trouble = seen.host_trouble === true || typeof host_warning === 'string';
+  const rank = decideScore({ ...seen, host_trouble, is_blocked, ...(!mayWrite && { network: 'none' }) });
+  return scoreAttributeValue(rank, state, top_score_need !== 'none');
+}

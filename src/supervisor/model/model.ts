@@ -1,0 +1,95 @@
+// What the supervisor knows about its instance. `desired.ts` derives the node attributes from it, and `schedule.ts` the
+// cluster queries. All times are monotonic.
+import type { AgentError } from '../../common/error.js';
+import type { EngineStatus } from '../../engine/messages.js';
+import type { ScoreEvidence } from '../../fencing/promotion/score.js';
+import type { DatedCondition } from './condition.js';
+import type { TopScoreNeed } from './score-attribute.js';
+import type { Phase, StatusEvidence } from './status-attribute.js';
+
+export type Operation = 'promote' | 'demote' | 'stop';
+
+/** The instance after state.json was updated. A later engine status must not reach the attributes before that file. */
+export interface Observation extends ScoreEvidence, Pick<StatusEvidence, 'readiness' | 'frozen_since'> {
+  readonly engine: EngineStatus | undefined;
+  readonly has_copies: boolean;
+  /** The value of the network attribute. Undefined while the engine reports no ports. */
+  readonly links: string | undefined;
+  /** The engine has failed after an early resume, and its guest is not confirmed dead. */
+  readonly may_run: boolean;
+  /** The end of a hold takes effect with the next observation, because this one may be old by then. */
+  readonly is_cib_held: boolean;
+  /** The node offers no score until the next observation. */
+  readonly is_score_dropped?: boolean;
+}
+
+/** A missing field has not been determined, or does not apply. */
+export interface Model {
+  readonly started_at: number;
+  readonly phase: Phase;
+  readonly failure?: AgentError;
+  /** Pacemaker selects the primary right after the starts, so a start ends only with the first score. */
+  readonly has_initial_score?: boolean;
+  /** The operations that run or wait. They overlap after an action has timed out. A stop never leaves the list. */
+  readonly operations: readonly Operation[];
+  readonly has_promotion_failed?: boolean;
+  readonly cib_held_until: number;
+  readonly observation?: Observation | undefined;
+  /** It persists after a switchover. Two unhealthy hosts would otherwise pass the guest back and forth. */
+  readonly host_warning?: string | null;
+  readonly top_score_need?: TopScoreNeed;
+
+  // Reports to the peers and the operator. Null deletes the attribute.
+  readonly condition?: DatedCondition | null;
+  readonly last_failure?: string | null;
+  readonly replaced?: string | null;
+  readonly witness?: string | null;
+  readonly advice?: string | null;
+  readonly candidate?: string;
+  readonly forced_boot?: string;
+  readonly settings?: string;
+
+  // Reasons to query the cluster.
+  /** `waiting`: the last fencing step must be repeated. */
+  readonly fencing?: 'due' | 'waiting' | undefined;
+  readonly link_down_at?: number | undefined;
+  /** The witness hears only this primary. */
+  readonly is_grant_due?: boolean;
+  /** When a promote gave up its wait for another node. The node offers no score meanwhile. */
+  readonly blocked_at?: number | undefined;
+  /** The old primary, from a promotion with the witness's grant until its fencing. */
+  readonly unfenced?: { readonly node: string; readonly at: number } | undefined;
+  /** When an engine failure became due for a report to Pacemaker. Null once that report is over. */
+  readonly report_at?: number | null;
+  /** The last progress of a pair that has arming steps left. */
+  readonly arming_at?: number | undefined;
+  /** While a port is not up: its last change, when the peer's ports are needed, and whether it is more than isolated. */
+  readonly port_trouble?:
+    { readonly at: number; readonly due: number; readonly is_fault: boolean } | undefined;
+  readonly settings_changed_at?: number;
+  /** A change waits for the next cold boot. */
+  readonly has_pending_settings?: boolean;
+  /** The last probe, until its record in the CIB is in order. */
+  readonly probed_at: number | undefined;
+  /** When this node last became the holder of the guest's only copy. */
+  readonly sole_copy_at?: number;
+  readonly protected_at?: number | undefined;
+}
+
+/** A new supervisor may have missed a probe. */
+export function initialModel(now: number): Model {
+  return { started_at: now, phase: 'starting', operations: [], cib_held_until: 0, probed_at: now };
+}
+
+/** The engine is running and no stop is pending, so new work may start. */
+export function isActive({ phase, operations }: Model): boolean {
+  return phase === 'running' && !operations.includes('stop');
+}
+
+/**
+ * A CIB write aborts Pacemaker's transition, and the next one starts only after a pending fence action. The promotions of
+ * other VMs would wait for that.
+ */
+export function isCibHeld(model: Model, now: number): boolean {
+  return now < model.cib_held_until && isActive(model) && !model.operations.includes('demote');
+}

@@ -1,0 +1,80 @@
+// When the supervisor queries the cluster outside an operation. Pure.
+import { limits } from '../../common/limits.js';
+import { isActive, isCibHeld, type Model } from './model.js';
+
+/** The last run of a job. Both times are -Infinity before the first. */
+export interface Run {
+  readonly began_at: number;
+  readonly ended_at: number;
+}
+
+/** Returns the time of the job's next run, or Infinity if it has nothing to do. */
+type Rule = (model: Model, last: Run, now: number) => number;
+
+/** A time that is not set never comes. */
+function after(since: number | undefined, last: Run, interval_ms: number): number {
+  return Math.max(since ?? Infinity, last.ended_at) + interval_ms;
+}
+
+/** A guest waits, so the first polls are fast. */
+function fencingPollMs(since: number, now: number): number {
+  return now - since < limits.fencing_fast_poll_for_ms ? limits.fencing_poll_ms : limits.tick_ms;
+}
+
+/** Maintenance of the CIB waits for operations and for the hold. */
+function whenQuiet(rule: Rule): Rule {
+  return (model, last, now) =>
+    isActive(model) && model.operations.length === 0 && !isCibHeld(model, now)
+      ? rule(model, last, now)
+      : Infinity;
+}
+
+export const SCHEDULE = {
+  /** Refreshes the observation. An empty instance then reads its peers' states. */
+  tick: ({ started_at }, last) => after(started_at, last, limits.tick_ms),
+  grant: ({ is_grant_due }) => (is_grant_due ? -Infinity : Infinity),
+  fencing({ fencing, link_down_at }, last, now) {
+    if (fencing === 'waiting') return last.ended_at + fencingPollMs(link_down_at ?? now, now);
+    return fencing === 'due' ? -Infinity : Infinity;
+  },
+  blocked: ({ blocked_at }, last, now) => after(blocked_at, last, fencingPollMs(blocked_at ?? now, now)),
+  announce: ({ unfenced }, last) => after(unfenced?.at, last, limits.announce_ms),
+  report: ({ report_at }, last) => Math.max(report_at ?? Infinity, last.ended_at + limits.report_poll_ms),
+  arming({ arming_at }, last, now) {
+    if (arming_at === undefined) return Infinity;
+    const isRecent = now - arming_at < limits.arming_fast_for_ms;
+    return last.began_at + (isRecent ? limits.arming_fast_poll_ms : limits.arming_poll_ms);
+  },
+  network(model, last, now) {
+    if (!model.port_trouble || !isActive(model) || model.operations.length > 0) return Infinity;
+    const { at, due, is_fault } = model.port_trouble;
+    if (last.began_at < due) return due;
+    const slow_ms = is_fault ? limits.network_poll_ms : limits.network_isolated_poll_ms;
+    return last.began_at + (now - at < limits.network_fast_for_ms ? limits.tick_ms : slow_ms);
+  },
+  /** Pacemaker sends no reload for the sync addresses and the key file, or to a node that it has just demoted. */
+  settings(model, last, now) {
+    if (!isActive(model) || !model.has_initial_score || model.operations.includes('promote')) return Infinity;
+    const state = model.observation?.engine?.state;
+    const isChanging = now - (model.settings_changed_at ?? -Infinity) < limits.settings_poll_ms;
+    if (isChanging || (state === 'empty' && model.has_pending_settings))
+      return last.ended_at + limits.settings_changing_poll_ms;
+    const isAlone = state === 'solo' || state === 'frozen';
+    return last.ended_at + (isAlone ? limits.settings_unprotected_poll_ms : limits.settings_poll_ms);
+  },
+  verify: ({ started_at }, last) => after(started_at, last, limits.verify_ms),
+  probe_record: whenQuiet(({ probed_at }, last) => after(probed_at, last, limits.probe_record_ms)),
+  /** A pcs command that runs during the start can overwrite the added settings. The interval doubles each time. */
+  cib_settings: whenQuiet(({ started_at, sole_copy_at = started_at }, last) => {
+    const interval_ms = limits.cib_settings_first_ms + Math.max(last.ended_at - sole_copy_at, 0);
+    return after(sole_copy_at, last, Math.min(interval_ms, limits.cib_settings_max_ms));
+  }),
+  /** The search repeats, because a node restores its operation history when a new DC is elected. */
+  degraded: whenQuiet(({ protected_at = Infinity }, last) =>
+    last.began_at < protected_at
+      ? protected_at + limits.degraded_settle_ms
+      : last.began_at + limits.degraded_check_ms,
+  ),
+} satisfies Record<string, Rule>;
+
+export type Job = keyof typeof SCHEDULE;

@@ -1,0 +1,41 @@
+import { expect, test } from 'vitest';
+import { initialModel, type Model } from '../../../src/supervisor/model/model.js';
+import { SCHEDULE, type Job } from '../../../src/supervisor/model/schedule.js';
+
+/** The seconds at which a job runs for the first five times, if the model stays the same from time 0. */
+function runs(job: Job, change: Partial<Model>): number[] {
+  const model: Model = { ...initialModel(0), phase: 'running', has_initial_score: true, ...change };
+  const times: number[] = [];
+  for (let now = 0, last = -Infinity; now < 1_000_000 && times.length < 5; now += 50) {
+    if (SCHEDULE[job](model, { began_at: last, ended_at: last }, now) > now) continue;
+    times.push((last = now) / 1000);
+  }
+  return times;
+}
+
+test.for<[Job, Partial<Model>, number[]]>([
+  ['tick', {}, [1, 2, 3, 4, 5]],
+  ['verify', { phase: 'lost' }, [30, 60, 90, 120, 150]],
+  ['fencing', {}, []],
+  ['fencing', { fencing: 'waiting', link_down_at: -29_400 }, [0, 0.25, 0.5, 1.5, 2.5]],
+  ['blocked', { blocked_at: 0 }, [0.25, 0.5, 0.75, 1, 1.25]],
+  ['announce', { unfenced: { node: 'n2', at: 0 } }, [2, 4, 6, 8, 10]],
+  ['report', { report_at: 0 }, [0, 0.2, 0.4, 0.6, 0.8]],
+  ['report', { report_at: null }, []],
+  ['arming', {}, []],
+  ['arming', { arming_at: -4200 }, [0, 0.35, 0.7, 3.7, 6.7]],
+  ['network', { port_trouble: { at: -8000, due: 0, is_fault: true } }, [0, 1, 4, 7, 10]],
+  ['network', { port_trouble: { at: -8000, due: 0, is_fault: false } }, [0, 1, 16, 31, 46]],
+  ['settings', {}, [0, 30, 60, 90, 120]],
+  ['settings', { settings_changed_at: -25_000 }, [0, 2, 4, 34, 64]],
+  ['settings', { operations: ['promote'] }, []],
+  ['cib_settings', {}, [5, 15, 35, 75, 155]],
+  ['cib_settings', { started_at: -1_000_000 }, [0, 300, 600, 900]],
+  ['cib_settings', { started_at: -1_000_000, sole_copy_at: 0 }, [5, 15, 35, 75, 155]],
+  ['cib_settings', { cib_held_until: 15_000 }, [15, 35, 75, 155, 315]],
+  ['probe_record', { probed_at: undefined }, []],
+  ['degraded', { protected_at: 0 }, [10, 40, 70, 100, 130]],
+  ['degraded', { protected_at: 0, operations: ['demote'] }, []],
+])('%s with %j runs at %j', ([job, change, expected]) => {
+  expect(runs(job, change)).toEqual(expected);
+});
