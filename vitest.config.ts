@@ -22,6 +22,15 @@ export default defineConfig({
         test: {
           name: 'unit',
           include: filesOf('unit'),
+          // Starting a process and importing the sources takes longer than the tests of most files.
+          isolate: false,
+          ...limits,
+        },
+      },
+      {
+        test: {
+          name: 'isolated',
+          include: filesOf('isolated'),
           ...limits,
         },
       },

@@ -92,7 +92,7 @@ test('npm test runs only the default suite, and fails on a skip without a reason
 test('test:fast accepts and lists a skip without a reason', async () => {
   const { exitCode, total, stdout, calls } = await runner('run', 'test-fast');
   expect(calls).toContain('--no-fail-fast --test disk_model -- --skip deep::\n');
-  expect([exitCode, total]).toEqual([0, '5 passed, 0 failed, 1 skipped']);
+  expect([exitCode, total]).toEqual([0, '6 passed, 0 failed, 2 skipped']);
   expect(stdout).toContain('skipped: unit > a > no reason');
 });
 

@@ -172,5 +172,6 @@ export function fastStages(): Stage[] {
   return [
     ...(['simulator', 'simulator-faults', 'models', 'cargo'] as const).map(checkStage),
     { name: 'unit', lane: 'foreground', run: (run) => vitest(run, 'fast', 'unit', []) },
+    { name: 'isolated', lane: 'foreground', run: (run) => vitest(run, 'fast', 'isolated', []) },
   ];
 }

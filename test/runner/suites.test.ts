@@ -53,8 +53,13 @@ test('every scenario is in the folder of its suite', () => {
 });
 
 test('every test that runs the bundled agent is named NAME.agent.test.ts', () => {
-  const misnamed = filesOf('unit').filter((file) => /fixtures\/host\.js|inject\('kemari'\)/.test(read(file)));
-  expect(misnamed).toEqual([]);
+  const files = [...filesOf('unit'), ...filesOf('isolated')];
+  expect(files.filter((file) => /fixtures\/host\.js|inject\('kemari'\)/.test(read(file)))).toEqual([]);
+});
+
+test('only a unit test file with mocks gets its own process', () => {
+  expect(filesOf('isolated')).toContain('test/runner/schedule.test.ts');
+  expect(filesOf('unit')).toContain('test/runner/status.test.ts');
 });
 
 // A change of a Markdown file outdates only the results of suites that ship the manual.
