@@ -112,6 +112,7 @@ export const CORE_SUITE: Suite = {
     ...modules('fencing_confirmation', 'torn_transactions', 'power_off'),
     ...['trackers::replica_ram_matches', 'disks::shared_disk_keeps', 'disks::unacknowledged_writes'],
     `${scenarios('faults')}crash.test.ts`,
+    ...agentTests('actions', 'promote'),
   ],
 };
 
@@ -252,7 +253,7 @@ export const LONG_SUITES: readonly Suite[] = [
       ...agentTests('actions', 'start', 'concurrency', 'choose-endpoints', 'disks', 'log-disk', 'names'),
       ...agentTests('actions', 'reload-agent', 'missed-reload', 'validate-all', 'validate-host'),
       ...agentTests('actions', 'failure-modes', 'live-settings', 'slow-cluster', 'deferred-start'),
-      ...agentTests('actions', 'lifecycle', 'xen-orphans', 'stop', 'orphans', 'clock', 'nvram'),
+      ...agentTests('actions', 'lifecycle', 'xen-orphans', 'stop', 'orphans', 'clock', 'nvram', 'promote'),
       ...agentTests('state', 'durable-state'),
       ...agentTests('supervisor/health', 'degraded', 'replica-watch'),
       ...agentTests('supervisor/operations', 'switchover'),
@@ -267,6 +268,7 @@ export const LONG_SUITES: readonly Suite[] = [
         'check-config',
         'help',
         'keygen',
+        'fence-peer',
       ),
       ...agentTests('pacemaker', 'ocf-tester'),
       'test/config/check-need.test.ts',

@@ -18,7 +18,7 @@ let failed = false;
 beforeAll(async () => {
   vm1 = await ProtectedGuest.hosts({ sync_attributes: false });
   vm2 = new ProtectedGuest(vm1.lab, 2);
-  for (const number of [1, 2, 3]) await writeDomain(vm1.lab, `vm${number}`, domainXml({ number }));
+  for (const number of [1, 2]) await writeDomain(vm1.lab, `vm${number}`, domainXml({ number }));
 });
 beforeEach(() => {
   onTestFailed(() => {
@@ -89,21 +89,6 @@ test('without a witness, both VMs resume after the fencing, and the rebooted nod
   for (const { answers } of connections)
     expect(answers.firstAfter(dead_ms)?.arrived_ms).toBeGreaterThan(fenced?.time_ms ?? Infinity);
   expect([await portOf(vm1), await portOf(vm2)]).toEqual(ports);
-});
-
-test('without promotable the start fails, and the command in the exit reason fixes the resource', async () => {
-  const vm3 = new ProtectedGuest(vm1.lab, 3);
-  await shell(command.replaceAll('vm1', 'vm3').replace(' promotable', ''));
-  const { exit_code, exit_reason } = await waitFor(
-    'a failed start of vm3',
-    async () => (await vm3.lab.status('n1')).failures.find(({ operation }) => operation === 'vm3_start_0'),
-    WAIT,
-  );
-  const [problem, remedy = ''] = exit_reason.split(' Run: ');
-  expect([exit_code, problem]).toEqual([6, 'Not a promotable clone.']);
-  await vm3.lab.settled(WAIT.timeout_ms);
-  await shell(remedy);
-  await vm3.protected();
 });
 
 test('the command is the short form', () => {
