@@ -45,9 +45,10 @@ shell_scripts() {
 # -x: follow the files that a script sources.
 shell_check() { shell_scripts | xargs -0 -r shellcheck -x; }
 
+# ESLint's cache would miss a change of an imported type.
 check eslint npx --no-install eslint .
-check prettier npx --no-install prettier --check --log-level warn .
-check tsc npx --no-install tsc --noEmit
+check prettier npx --no-install prettier --check --log-level warn --cache --cache-strategy content --cache-location cache/lint/prettier.json .
+check tsc npx --no-install tsc --noEmit --incremental --tsBuildInfoFile cache/lint/tsc.json
 check rustfmt in_native cargo fmt --all --check
 check rustfmt-fuzz in_fuzz cargo fmt --check
 check clippy in_native cargo clippy --locked --workspace --all-targets -- -D warnings
