@@ -26,7 +26,8 @@ export function suiteOf(kind: 'qemu' | 'vitest', test: string): Suite | undefine
 
 /** Whether `suite` owns or repeats the test. */
 export function runsTest(suite: Suite, kind: 'qemu' | 'vitest', test: string): boolean {
-  return suiteOf(kind, test) === suite || (suite.repeats ?? []).some((prefix) => test.startsWith(prefix));
+  const matches = (prefixes: readonly string[] = []) => prefixes.some((prefix) => test.startsWith(prefix));
+  return suiteOf(kind, test) === suite || (matches(suite.repeats) && !matches(suite.omits));
 }
 
 /** The kernel of the host VM in which the suite's QEMU tests run, or undefined if they run on this machine. */

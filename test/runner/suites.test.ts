@@ -40,7 +40,9 @@ test.for(KINDS)('every %s test belongs to exactly one suite', (kind) => {
 test.for(KINDS)('every %s prefix matches a test', (kind) => {
   const prefixes = SUITES.flatMap((suite) => [
     ...(suite[kind] ?? []),
-    ...(suite.repeats ?? []).filter((prefix) => prefix.startsWith('test/') === (kind === 'vitest')),
+    ...[...(suite.repeats ?? []), ...(suite.omits ?? [])].filter(
+      (prefix) => prefix.startsWith('test/') === (kind === 'vitest'),
+    ),
   ]);
   expect(prefixes.filter((prefix) => !TESTS[kind].some(({ name }) => name.startsWith(prefix)))).toEqual([]);
 });
@@ -176,4 +178,11 @@ test('every test that boots Linux under KVM runs in a KVM suite', () => {
     ({ name }) => !SUITES.some((suite) => suite.kvm && runsTest(suite, 'qemu', name)),
   );
   expect(missed.map(({ name }) => name)).toEqual([]);
+});
+
+test('a test that selects kvm-log itself runs once on each kernel', () => {
+  const suitesOf = (name: string) =>
+    SUITES.filter((suite) => suite.kvm && runsTest(suite, 'qemu', name)).map((suite) => suite.name);
+  expect(suitesOf('kvm::dirty_log::a')).toEqual(['kvm', 'kvm-log-6.1']);
+  expect(suitesOf('kvm::clocks::a')).toEqual(['kvm', 'kvm-log', 'kvm-log-6.1']);
 });

@@ -48,6 +48,8 @@ export interface Suite {
   readonly vitest?: readonly string[];
   /** Prefixes of QEMU tests and Vitest files that belong to other suites and also run in this one. */
   readonly repeats?: readonly string[];
+  /** Prefixes of tests that match `repeats`, but that the suite leaves out. */
+  readonly omits?: readonly string[];
   /** Makes the QEMU tests require KVM. They run in the host VM if this machine's KVM cannot boot Linux. */
   readonly kvm?: KvmOptions;
   /** Runs the QEMU tests in dom0 of the Xen host VM. */
@@ -201,6 +203,8 @@ export const LONG_SUITES: readonly Suite[] = [
     images: ['guest-pc'],
     qemu: [],
     repeats: ['kvm_', ...modules('kvm')],
+    // These tests use kvm-log in the suite kvm too.
+    omits: [...modules('kvm::dirty_log', 'kvm_log'), 'kvm::no_page_that', 'kvm_swap::kvm_log_'],
     kvm: { tracker: 'kvm-log' },
   },
   {
