@@ -139,7 +139,6 @@ const POWERED_OFF: Fault = {
 
 /** Faults that have no dedicated scenario. */
 export const HANGS_AND_DAEMONS: readonly Fault[] = [
-  POWERED_OFF,
   ...SIDES.flatMap((side) => [
     hostHangs(side),
     ...PROCESSES.map((what) => temporaryHang(side, what)),
@@ -190,6 +189,7 @@ const ofSide = (side: Side): readonly Fault[] => [
 
 export const FAULTS: readonly Fault[] = [
   ...SIDES.flatMap(ofSide),
+  POWERED_OFF,
   ...HANGS_AND_DAEMONS,
   permanentHang('primary', 'engine'),
   permanentHang('primary', 'QEMU'),
