@@ -32,6 +32,7 @@ export class FakeCluster {
   calls: string[] = [];
   /** This tool does not answer until its timeout. */
   hung: string | undefined;
+  is_quorate = true;
 
   constructor() {
     vi.mocked(execa).mockImplementation(this.#run.bind(this) as never);
@@ -70,7 +71,7 @@ export class FakeCluster {
     );
     const stdout = {
       attrd_updater: `<result>${found.join('')}</result>`,
-      crm_node: '1',
+      crm_node: this.is_quorate ? '1' : '0',
       crmadmin: args.includes('--status') ? 'S_IDLE' : 'n1',
       cibadmin: '<cib/>',
     }[tool];
@@ -93,7 +94,7 @@ export class FakeNode {
 
   constructor(state: EngineStatus['state']) {
     this.#become(state);
-    const log = pino({ level: process.env['DBG'] ?? 'silent' });
+    const log = pino({ enabled: false });
     const paths = pathsOf('vm1', { KEMARI_RUN_DIR: '/nonexistent', KEMARI_STATE_DIR: '/nonexistent' });
     const launch: Launch = {
       ...{ version: 1, resource: 'vm1', node: 'n1', peers: ['n2'], vm_uuid: UUID, log_level: 'info' },

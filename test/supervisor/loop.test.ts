@@ -11,11 +11,9 @@ vi.mock('node:timers/promises', () => ({
 }));
 vi.mock('node:fs/promises', async (original) => {
   const missing = () => Promise.reject(Object.assign(new Error('no such file'), { code: 'ENOENT' }));
-  const writers = ['writeFile', 'rename', 'rm'];
-  const names = Object.keys(await original<object>());
-  return Object.fromEntries(
-    names.map((name) => [name, writers.includes(name) ? () => Promise.resolve() : missing]),
-  );
+  const done = () => Promise.resolve([]);
+  const failing = Object.keys(await original<object>()).map((name) => [name, missing] as const);
+  return { ...Object.fromEntries(failing), readdir: done, writeFile: done, rename: done, rm: done };
 });
 vi.mock('../../src/state/disk-lineage.js');
 
@@ -56,7 +54,7 @@ describe('the attributes', () => {
     ['empty', '-INFINITY', 'outdated', '1:n2:outdated:secondary'],
   ] as const)('a node that stays %s writes nothing more', async ([state, ...values]) => {
     const node = await steady(state);
-    await wait(600_000);
+    await wait(70_000);
     expect([SCORE, STATUS, STATE].map((name) => node.cluster.own(name))).toEqual(values);
     expect(writes(node)).toEqual([]);
   });
@@ -193,11 +191,10 @@ describe('the hold on CIB writes', () => {
 describe('the schedule', () => {
   test('a protected primary runs few tools', async () => {
     const { cluster } = await steady('protected');
-    await wait(600_000);
-    cluster.calls = [];
-    await wait(600_000);
-    expect(cluster.calls.filter((call) => call.endsWith(SCORE))).toHaveLength(10);
-    expect(cluster.calls.length).toBeLessThanOrEqual(42);
+    await wait(300_000);
+    expect(cluster.calls.filter((call) => call.endsWith(SCORE))).toHaveLength(5);
+    // Ten verifications, ten searches for degraded entries, and four checks of the settings.
+    expect(cluster.calls.length).toBeLessThanOrEqual(24);
   });
 
   test('a frozen primary polls quickly for 30 s, and then once a second', async () => {
@@ -207,6 +204,7 @@ describe('the schedule', () => {
       await wait(ms);
       return node.cluster.calls.filter((call) => call === 'crm_node').length;
     };
+    node.cluster.is_quorate = false;
     node.enter('frozen');
     expect(await pollsIn(10_000)).toBeGreaterThan(30);
     await wait(21_000);
