@@ -1,6 +1,6 @@
 import type { Logger } from 'pino';
 import { monotonic } from '../common/clock.js';
-import { messageOf } from '../common/error.js';
+import { AgentError, messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { OwnAttributes } from './cluster/own-attributes.js';
 import { desiredAttributes } from './model/desired.js';
@@ -12,8 +12,8 @@ export type Jobs = Readonly<Record<Job, () => unknown>>;
 const NEVER_RUN: Run = { began_at: -Infinity, ended_at: -Infinity };
 
 /**
- * After each change of the model, publishes the attributes and starts the jobs that are due. The loop awaits no I/O, so
- * a hung cluster tool delays only its own job. A job never overlaps itself.
+ * After each change of the model, publishes the attributes and starts the jobs that are due. The loop awaits no I/O.
+ * A job never overlaps itself.
  */
 export function runLoop(
   { store, attributes, log }: { store: Store; attributes: OwnAttributes; log: Logger },
@@ -28,7 +28,7 @@ export function runLoop(
     void Promise.resolve()
       .then(jobs[job])
       .catch((error: unknown) => {
-        log[job === 'tick' ? 'error' : 'debug'](
+        log[error instanceof AgentError ? 'debug' : 'error'](
           { job, error: messageOf(error) },
           'a periodic job failed; its next run retries',
         );

@@ -92,7 +92,7 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
       .then(() => supervisor.sigterm.check())
       .then(exit);
   });
-  store.on('tick', () => {
+  store.prependListener('tick', () => {
     void supervisor.sigterm.check().then((hasStopped) => {
       if (hasStopped) exit();
     });

@@ -64,7 +64,7 @@ export class Supervisor {
     });
     runLoop(parts, {
       tick: () => store.emit('tick'),
-      grant: () => witness.useGrant(coordinator),
+      grant: () => coordinator.continueEarly(),
       fencing: () => coordinator.runSteps(),
       blocked: () => this.#promoter.checkBlocked(),
       announce: () => witness.announce(),

@@ -28,7 +28,7 @@ export class FakeCluster {
   readonly attributes = new Map<string, Map<string, string>>();
   /** `NAME=VALUE` for each write of an attribute, with an empty value for a deletion. */
   writes: { readonly text: string; readonly is_private: boolean }[] = [];
-  /** All other calls: the tool, and the attribute of a query. */
+  /** All other calls: the tool, and the attribute or scope of a query. */
   calls: string[] = [];
   /** This tool does not answer until its timeout. */
   hung: string | undefined;
@@ -65,7 +65,7 @@ export class FakeCluster {
       this.set(name, option('-N') ?? '', value);
       return { stdout: '' };
     }
-    this.calls.push(`${tool} ${name}`.trim());
+    this.calls.push(`${tool} ${option('--scope') ?? name}`.trim());
     const found = [...(this.attributes.get(name) ?? [])].map(
       ([host, value]) => `<attribute host="${host}" value='${value}'/>`,
     );

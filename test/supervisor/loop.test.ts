@@ -81,13 +81,17 @@ describe('the attributes', () => {
     expect(writes(node).filter((text) => text.startsWith(SCORE))).toEqual([`${SCORE}=`, `${SCORE}=100`]);
   });
 
-  test('the demote after a failed promote renews the score, so that Pacemaker tries again', async () => {
-    const node = await steady('in-sync');
-    node.store.update({ has_promotion_failed: true });
-    await node.supervisor.perform({ v: 1, id: 1, command: 'demote', timeout_ms: 60_000, shutdown_ms: 0 });
-    await wait(limits.promote_again_ms + 100);
-    expect(writes(node)).toEqual([`${SCORE}=`, `${SCORE}=100`]);
-  });
+  test.for([0, 15_000])(
+    'the demote after a failed promote renews the score, with a hold of %i ms',
+    async (hold_ms) => {
+      const node = await steady('in-sync');
+      node.store.holdCibWrites(hold_ms);
+      node.store.update({ has_promotion_failed: true });
+      await node.supervisor.perform({ v: 1, id: 1, command: 'demote', timeout_ms: 60_000, shutdown_ms: 0 });
+      await wait(limits.promote_again_ms + 100);
+      expect(writes(node)).toEqual([`${SCORE}=`, `${SCORE}=100`]);
+    },
+  );
 
   test.for(['a probe', 'the verification'])(
     '%s restores what a restart of Pacemaker has dropped',
@@ -131,7 +135,7 @@ describe('the hold on CIB writes', () => {
     const node = await held();
     await wait(9900);
     expect(cibWrites(node)).toEqual([]);
-    expect(node.cluster.calls).not.toContain('cibadmin');
+    expect(node.cluster.calls).not.toContain('cibadmin configuration');
     expect(node.cluster.own(STATE)).toBe('2:n1:solo:primary');
     await wait(1200);
     expect(
@@ -139,7 +143,7 @@ describe('the hold on CIB writes', () => {
         .map((text) => text.replace(/ since .*/, ''))
         .sort(),
     ).toEqual(['kemari-generation-vm1=2', 'kemari-protection-vm1=unprotected', `${STATUS}=solo`]);
-    expect(node.cluster.calls).toContain('cibadmin');
+    expect(node.cluster.calls).toContain('cibadmin configuration');
   });
 
   test('keeps the monitor from reporting a degraded result', async () => {
@@ -209,6 +213,17 @@ describe('the schedule', () => {
     expect(await pollsIn(10_000)).toBeGreaterThan(30);
     await wait(21_000);
     expect(await pollsIn(10_000)).toBeLessThanOrEqual(11);
+  });
+
+  test('a flapping link does not postpone the check of the constraints', async () => {
+    const node = await steady('protected');
+    for (let flaps = 0; flaps < 4; flaps += 1) {
+      node.enter('frozen');
+      await wait(100);
+      node.enter('protected');
+      await wait(2000);
+    }
+    expect(node.cluster.calls).toContain('cibadmin configuration');
   });
 
   test('a burst of engine events shares one query of the peers', async () => {

@@ -5,7 +5,7 @@ import { clusterStatus, queryAttributes } from '../../pacemaker/tools.js';
 
 /**
  * Shares the cluster's answers between their readers, because each query spawns a process. The age of an answer counts
- * from the start of its query. Evidence for fencing, arming and promotion accepts no age, so it always gets a new query.
+ * from the start of its query. A reader that must see every earlier write accepts no age, and gets a new query.
  */
 export class ClusterReader {
   readonly #resource: string;

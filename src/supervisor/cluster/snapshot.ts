@@ -71,13 +71,16 @@ async function queryMembers(
 
 /** The acknowledgements matter only if there is a request. */
 async function queryRequests(reader: ClusterReader): Promise<Pick<ClusterSnapshot, 'requests' | 'acks'>> {
-  const requests = parseTokens(await reader.attribute('outdate_request'));
-  return { requests, acks: requests.size > 0 ? parseTokens(await reader.attribute('outdated')) : requests };
+  const requests = await queryTokens(reader, 'outdate_request');
+  return { requests, acks: requests.size > 0 ? await queryTokens(reader, 'outdated') : requests };
 }
 
-function parseTokens(values: ReadonlyMap<string, string>): OutdateTokens {
+export async function queryTokens(
+  reader: ClusterReader,
+  key: 'outdate_request' | 'outdated',
+): Promise<OutdateTokens> {
   const found = new Map<string, OutdateToken>();
-  for (const [node, text] of values) {
+  for (const [node, text] of await reader.attribute(key)) {
     const token = parseToken(text);
     if (token) found.set(node, token);
   }

@@ -30,7 +30,7 @@ import { mayContinueEarly } from '../../fencing/witness-rules.js';
 import { checkNodeResponds, clusterView } from '../../pacemaker/dc-query.js';
 import { fencingRecords } from '../../pacemaker/tools.js';
 import { runUnprotected, type UnprotectedParameters } from './run-unprotected.js';
-import { NO_SNAPSHOT, queryCluster, type ClusterSnapshot } from '../cluster/snapshot.js';
+import { NO_SNAPSHOT, queryCluster, queryTokens, type ClusterSnapshot } from '../cluster/snapshot.js';
 import type { ResourceState } from '../instance/resource-state.js';
 import type { WitnessCoordinator } from '../witness/witness-coordinator.js';
 import { dateFencings, engineEvidence } from './engine-evidence.js';
@@ -116,6 +116,7 @@ export class FencingCoordinator {
   /** Runs unprotected with the witness's grant, if the pair is armed. This needs no answer from the cluster. Never throws. */
   async continueEarly(): Promise<void> {
     try {
+      if (!(await this.#witness.prepareGrant())) return;
       const status = await this.#state.engineStatus();
       const evidence = this.#evidence(status, NO_SNAPSHOT);
       if (!status || !mayContinueEarly(evidence) || !(await this.#witness.keepsQuorum())) return;
@@ -123,6 +124,8 @@ export class FencingCoordinator {
       await this.#enterSolo(generation, status.peer.connections, 'witness');
     } catch (error) {
       this.#logOnce(messageOf(error));
+    } finally {
+      this.#parts.store.update({ is_grant_due: false });
     }
   }
 
@@ -133,11 +136,12 @@ export class FencingCoordinator {
       if (this.#givenUp !== undefined) return undefined;
       throw error;
     });
-    const [snapshot, fencings] = await Promise.all([
+    const [snapshot, acks, fencings] = await Promise.all([
       queryCluster(this.#parts, 'everything'),
+      queryTokens(this.#parts.cluster, 'outdated'),
       fencingRecords(),
     ]);
-    const evidence = this.#evidence(status, snapshot);
+    const evidence = this.#evidence(status, { ...snapshot, acks });
     const decision = decide(evidence);
     const { resource, node } = this.#parts.launch;
     const proof = this.#solo?.generation === status?.generation ? this.#solo?.proof : undefined;

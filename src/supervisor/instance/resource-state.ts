@@ -21,7 +21,7 @@ import { FrozenSince, type Phase } from '../model/status-attribute.js';
 import type { Model } from '../model/model.js';
 
 /**
- * Observes the instance for the model, and owns its phase. Changes run on the queue, except that an engine failure
+ * Observes the instance for the model. Changes run on the queue, except that an engine failure
  * removes the score immediately.
  */
 export class ResourceState {
@@ -208,7 +208,10 @@ export class ResourceState {
     const [{ durable }, { phase = this.#phase }] = [stateStore, change];
     const engine = phase === 'running' ? this.local.seen : undefined;
     if (engine) this.#frozen.see(engine.state, wallClock());
-    const isNewSoleCopy = isSoleCopy(engine?.state) && !isSoleCopy(store.model.observation?.engine?.state);
+    const { observation: before, sole_copy_at = -Infinity } = store.model;
+    // A flapping link must not postpone the check of the constraints again and again.
+    const isRecent = monotonic() - sole_copy_at <= 2 * limits.cib_settings_first_ms;
+    const isNewSoleCopy = isSoleCopy(engine?.state) && !isSoleCopy(before?.engine?.state) && !isRecent;
     const observation = durable && {
       ...{ me: launch.node, engine, durable, state_writable: stateStore.writable },
       ...{ boot_elsewhere: launch.boot_elsewhere, ...currentStores(launch, durable) },
@@ -220,15 +223,18 @@ export class ResourceState {
       may_run: phase === 'lost' && this.earlyResume.isPending && !this.cleanup.areGone,
       is_cib_held: phase === 'running' && store.isCibHeld,
     };
-    store.update({ ...change, observation, ...(isNewSoleCopy && { sole_copy_at: monotonic() }) });
+    store.update({
+      ...change,
+      observation,
+      is_score_dropped: false,
+      ...(isNewSoleCopy && { sole_copy_at: monotonic() }),
+    });
   }
 
   /** Removes the score until the next `publish`. Waits a limited time. */
   async dropScore(): Promise<void> {
-    const { store, attributes } = this.#parts;
-    const { observation } = store.model;
-    store.update({ observation: observation && { ...observation, is_score_dropped: true } });
-    await attributes.settle(['score']);
+    this.#parts.store.update({ is_score_dropped: true });
+    await this.#parts.attributes.settle(['score']);
   }
 
   /** Publishes the score before an operation returns, because Pacemaker schedules by it. The wait is limited. */

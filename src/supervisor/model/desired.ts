@@ -5,14 +5,14 @@ import { decideScore } from '../../fencing/promotion/score.js';
 import { formatNodeState } from '../../state/attribute.js';
 import { formatCondition } from './condition.js';
 import { isCibHeld, type Model, type Observation } from './model.js';
-import { BANNED, scoreAttributeValue } from './score-attribute.js';
+import { BANNED, offeredScore, scoreAttributeValue } from './score-attribute.js';
 import { statusAttributeValue } from './status-attribute.js';
 
 /** Null deletes an attribute. Undefined leaves it as it is. */
 export type AttributeValues = { readonly [Key in AttributeKey]?: string | null | undefined };
 
 /**
- * Derives this node's attributes. They are written in the order of their keys, so the score comes first. Pure.
+ * Derives this node's attributes. The writes start in the order of the keys, so the score comes first. Pure.
  * @param score the last score that this function has derived
  */
 export function desiredAttributes(model: Model, score: string | null, now: number): AttributeValues {
@@ -29,7 +29,7 @@ export function desiredAttributes(model: Model, score: string | null, now: numbe
     const deleted = { score: null, node_state: null, generation: null, status: null };
     return { ...deleted, ...reports, advice: null, replaced: replaced && null, network: seen?.links && null };
   }
-  if (!seen) return { score: phase === 'lost' ? null : undefined, ...reports };
+  if (!seen) return { score: phase === 'lost' || model.is_score_dropped ? null : undefined, ...reports };
   const { engine, durable, readiness, frozen_since } = seen;
   // An early resume is not in the operation history. Its replica must not be promoted before the guest is dead.
   const runs = seen.may_run || runsGuest(engine?.state);
@@ -49,14 +49,14 @@ export function desiredAttributes(model: Model, score: string | null, now: numbe
 }
 
 function desiredScore(
-  { host_warning, blocked_at, top_score_need = 'none' }: Model,
+  { is_score_dropped, host_warning, blocked_at, top_score_need = 'none' }: Model,
   seen: Observation,
   score: string | null,
   mayWrite: boolean,
 ): string | null | undefined {
-  if (seen.is_score_dropped) return null;
+  if (is_score_dropped) return null;
   const [state, is_blocked] = [seen.engine?.state, blocked_at !== undefined];
-  const liftsBan = score === BANNED && (runsGuest(state) || state === 'in-sync');
+  const liftsBan = state === 'in-sync' ? offeredScore(score) === null : score === BANNED && runsGuest(state);
   // These changes keep the only copy running or promotable, or let Pacemaker fence. They do not wait for a hold.
   if (!mayWrite && top_score_need !== 'urgent' && !liftsBan && !is_blocked) return undefined;
   const host_trouble = seen.host_trouble === true || typeof host_warning === 'string';

@@ -1,5 +1,5 @@
 // What the supervisor knows about its instance. `desired.ts` derives the node attributes from it, and `schedule.ts` the
-// cluster queries. All times are monotonic.
+// cluster queries. Times that end in `_at` or `_until` are monotonic.
 import type { AgentError } from '../../common/error.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import type { ScoreEvidence } from '../../fencing/promotion/score.js';
@@ -7,7 +7,8 @@ import type { DatedCondition } from './condition.js';
 import type { TopScoreNeed } from './score-attribute.js';
 import type { Phase, StatusEvidence } from './status-attribute.js';
 
-export type Operation = 'promote' | 'demote' | 'stop';
+/** `end-demote` covers the whole demote, whereas `demote` ends when the engine has given the guest up. */
+export type Operation = 'promote' | 'demote' | 'end-demote' | 'stop';
 
 /** The instance after state.json was updated. A later engine status must not reach the attributes before that file. */
 export interface Observation extends ScoreEvidence, Pick<StatusEvidence, 'readiness' | 'frozen_since'> {
@@ -19,8 +20,6 @@ export interface Observation extends ScoreEvidence, Pick<StatusEvidence, 'readin
   readonly may_run: boolean;
   /** The end of a hold takes effect with the next observation, because this one may be old by then. */
   readonly is_cib_held: boolean;
-  /** The node offers no score until the next observation. */
-  readonly is_score_dropped?: boolean;
 }
 
 /** A missing field has not been determined, or does not apply. */
@@ -30,11 +29,13 @@ export interface Model {
   readonly failure?: AgentError;
   /** Pacemaker selects the primary right after the starts, so a start ends only with the first score. */
   readonly has_initial_score?: boolean;
-  /** The operations that run or wait. They overlap after an action has timed out. A stop never leaves the list. */
+  /** The operations in progress. They overlap after an action has timed out. A stop never leaves the list. */
   readonly operations: readonly Operation[];
   readonly has_promotion_failed?: boolean;
   readonly cib_held_until: number;
   readonly observation?: Observation | undefined;
+  /** The node offers no score until the next observation. */
+  readonly is_score_dropped?: boolean;
   /** It persists after a switchover. Two unhealthy hosts would otherwise pass the guest back and forth. */
   readonly host_warning?: string | null;
   readonly top_score_need?: TopScoreNeed;

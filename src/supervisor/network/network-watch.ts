@@ -1,5 +1,4 @@
 import { monotonic } from '../../common/clock.js';
-import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { READY_SCORE, YIELDING_SCORE, type NetworkStance } from '../../fencing/promotion/score.js';
@@ -69,7 +68,8 @@ export class NetworkWatch {
     const { ports = [], state, peer } = engine;
     this.#links = ports.map((port, at) => (this.#histories[at] ??= new LinkHistory()).see(port));
     const changes = ports.reduce((sum, port) => sum + port.changes, 0);
-    if (runsGuest(state) && changes !== (this.#portChanges ?? changes)) this.#announce(session);
+    // A new bridge, or a switch whose port was down, has forgotten the guest's address.
+    if (runsGuest(state) && changes !== (this.#portChanges ?? changes)) void session.announce();
     this.#portChanges = changes;
 
     const now = monotonic();
@@ -85,13 +85,6 @@ export class NetworkWatch {
       this.#request !== 'none' ||
       this.#links.some((one) => one.state === 'down' || one.state === 'recovering');
     this.#parts.store.update({ port_trouble: isUp ? undefined : { ...this.#situation, is_fault } });
-  }
-
-  /** A new bridge, or a switch whose port was down, has forgotten the guest's address. */
-  #announce(session: Pick<EngineSession, 'announce'>): void {
-    session.announce().catch((error: unknown) => {
-      this.#parts.log.warn(`failed to announce the guest on its network: ${messageOf(error)}`);
-    });
   }
 
   /** The next tick could be a second later. */

@@ -36,9 +36,13 @@ export class Demoter {
   }
 
   demote(until: ShutdownPlan): Promise<void> {
-    const end = this.#parts.store.begin('demote');
-    this.#parts.store.watchFencing();
-    return this.#state.queue.run(() => this.#demote({ ...until, leave: end })).finally(end);
+    const { store } = this.#parts;
+    const [leave, end] = [store.begin('demote'), store.begin('end-demote')];
+    store.watchFencing();
+    return this.#state.queue
+      .run(() => this.#demote({ ...until, leave }))
+      .finally(leave)
+      .finally(end);
   }
 
   /** Persists the engine state during a demote, which may be waiting for a new replica to be admitted. */

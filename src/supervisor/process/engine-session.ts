@@ -154,8 +154,11 @@ export class EngineSession {
     return withEngine(this.#paths.engine_socket, (engine) => engine.acceptGenerations(first, last));
   }
 
+  /** Never throws. */
   announce(): Promise<void> {
-    return withEngine(this.#paths.engine_socket, (engine) => engine.announce());
+    return withEngine(this.#paths.engine_socket, (engine) => engine.announce()).catch((error: unknown) => {
+      this.#log.warn(`failed to announce the guest on its network: ${messageOf(error)}`);
+    });
   }
 
   /** Asks the guest to power itself off. */

@@ -1,5 +1,5 @@
 import { monotonic } from '../../common/clock.js';
-import { AgentError, messageOf } from '../../common/error.js';
+import { AgentError } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { isBound, partnerOf } from '../../fencing/arming.js';
@@ -168,7 +168,7 @@ export class WitnessCoordinator {
    * acknowledged, and a switch would then send the guest's traffic to its port. Never throws.
    */
   async announce(): Promise<void> {
-    const [{ launch, store, log }, { local }] = [this.#parts, this.#state];
+    const [{ launch, store }, { local }] = [this.#parts, this.#state];
     const { unfenced } = store.model;
     let isPending = false;
     if (unfenced && store.isActive && runsGuest(local.seen?.state)) {
@@ -176,30 +176,24 @@ export class WitnessCoordinator {
         () => undefined,
       );
       isPending = cluster === undefined || cluster.nodes.get(unfenced.node)?.awaits_fencing === true;
-      await local.session?.announce().catch((error: unknown) => {
-        log.warn(`failed to announce the guest on its network: ${messageOf(error)}`);
-      });
+      await local.session?.announce();
     }
     if (!isPending && unfenced === store.model.unfenced) store.update({ unfenced: undefined });
   }
 
-  /**
-   * Makes the primary run unprotected once the grant is due. A short token can end the peer's membership before that, so
-   * the tie-break is checked first.
-   */
-  async useGrant(primary: { continueEarly(): Promise<void> }): Promise<void> {
-    const isDue = this.#peer_silent_ms >= witnessLimits.silence_ms;
-    await (isDue ? primary.continueEarly() : this.#winsTie()).finally(() => {
-      this.#parts.store.update({ is_grant_due: false });
-    });
+  /** Whether the grant is due. A short token can end the peer's membership earlier, so the tie-break is checked meanwhile. */
+  async prepareGrant(): Promise<boolean> {
+    if (this.#peer_silent_ms >= witnessLimits.silence_ms) return true;
+    await this.#winsTie();
+    return false;
   }
 
   #afterBeat(): void {
-    this.poke();
     this.#silentSince = this.#isPeerSuspect ? (this.#silentSince ?? monotonic()) : undefined;
     // The peer may have failed, and Pacemaker is about to promote its guests.
     if (monotonic() - (this.#silentSince ?? -Infinity) < limits.cib_hold_detection_ms)
       this.#parts.store.holdCibWrites(witnessLimits.reply_ms);
+    this.poke();
     if (this.#expectsGrant) this.#parts.store.update({ is_grant_due: true });
   }
 }

@@ -33,7 +33,7 @@ test.for<[string, Model, string | null | undefined, string?]>([
   ['a replica without the network', model('in-sync', {}, { network: 'refuse' }), '-INFINITY'],
   ['a blocked promotion', model('in-sync', { blocked_at: 0 }), '-INFINITY'],
   ['an only copy under a constraint', model('solo', { top_score_need: 'precaution' }), '1000000'],
-  ['a switchover', model('protected', {}, { is_score_dropped: true }), null],
+  ['a switchover', model('protected', { is_score_dropped: true }), null],
   ['a lost engine', model(undefined, { phase: 'lost', ...HOLD }), null],
   ['a stop', model('protected', { phase: 'stopping' }), null],
   ['a hold', model('solo', { ...HOLD, top_score_need: 'precaution' }), undefined],
