@@ -1,5 +1,6 @@
 import * as v from 'valibot';
 import { logLevels } from '../common/log-level.js';
+import { optionalCause } from '../common/reason-code.js';
 import { epochLimits, linkSettings, tuning } from '../common/tuning.js';
 
 /**
@@ -173,6 +174,8 @@ export const engineStatus = v.object({
   /** The guest's interfaces on this host, in their order. Absent for an engine of release 0.3.0. */
   ports: v.optional(v.array(portStatus)),
   last_error: v.nullable(v.string()),
+  /** The reason code of `last_error`. Absent if it has none, and for an engine of release 0.4.0. */
+  last_error_cause: optionalCause,
 });
 export type EngineStatus = v.InferOutput<typeof engineStatus>;
 /** The status as a supervisor of any release passes it on. Fields of later releases may be missing. */

@@ -78,6 +78,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     };
     let failed = TrialResult {
         failure: Some("Unknown section".to_owned()),
+        code: None,
     };
     let payloads = [
         hello.to_payload(),

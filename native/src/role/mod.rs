@@ -36,6 +36,7 @@ use crate::disk::WritebackError;
 use crate::guest::{Drives, GuestError, RunState, Start, Vm};
 use crate::limits::Sizes;
 use crate::release::Egress;
+use crate::report::Cause;
 use crate::spec::Spec;
 
 pub use buffers::{BufferSizes, PrimaryBuffers, SecondaryBuffers};
@@ -171,7 +172,7 @@ impl<P: Ports> Engine<P> {
             changed = (status.role, status.state, status.generation)
                 != (role_status.role, role_status.state, role_status.generation);
             if changed && matches!(role_status.state, State::Protected | State::InSync) {
-                status.last_error = None;
+                status.clear_error();
             }
             (status.role, status.state, status.guest) =
                 (role_status.role, role_status.state, role_status.guest);
@@ -245,14 +246,22 @@ impl<P: Ports> Engine<P> {
 
     /// Logs a recoverable error and publishes it as `last_error`.
     pub fn report_error(&self, message: String) {
+        self.report_error_with(message, None);
+    }
+
+    /// Like [`Self::report_error`], for an error that may have a reason code.
+    pub fn report_error_with(&self, message: String, cause: Option<Cause>) {
         let mut known = false;
-        self.shared_status
-            .update(|status| known = status.last_error.as_ref() == Some(&message));
+        self.shared_status.update(|status| {
+            known =
+                status.last_error.as_ref() == Some(&message) && status.last_error_cause == cause;
+        });
         // Suppress repeats. A refused peer retries four times a second.
         if !known {
             tracing::warn!("{message}");
-            self.shared_status
-                .update(|status| status.last_error = Some(message));
+            self.shared_status.update(|status| {
+                (status.last_error, status.last_error_cause) = (Some(message), cause);
+            });
         }
     }
 

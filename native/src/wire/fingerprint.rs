@@ -38,6 +38,14 @@ impl Fingerprint {
     /// The key of the disk sizes in `values`.
     pub const DISK_SIZES: &str = "sizes of the disks (bytes)";
 
+    /// The key of the identities of the writable shared disks in `values`.
+    pub const STORES: &str = "stores of the disks";
+
+    /// Whether both machines write to the same shared storage, or both write to none.
+    pub fn has_same_storage(&self, other: &Self) -> bool {
+        self.values.get(Self::STORES) == other.values.get(Self::STORES)
+    }
+
     /// The sizes of the disks in bytes, or `None` if the machine has no disks.
     pub fn disk_sizes(&self) -> Option<Vec<u64>> {
         let sizes = self.values.get(Self::DISK_SIZES)?.split(", ");
@@ -165,6 +173,13 @@ mod tests {
             one.difference("n1", &lacking, "n2").as_deref(),
             Some("kernel: \"1a\" on n1, nothing on n2; also different: CPU features")
         );
+    }
+
+    #[test]
+    fn only_the_stores_decide_whether_the_storage_is_the_same() {
+        let of = |store, cpus| fingerprint(&[(Fingerprint::STORES, store), ("vCPUs", cpus)], &[]);
+        assert!(of("inode 1", "1").has_same_storage(&of("inode 1", "2")));
+        assert!(!of("inode 1", "1").has_same_storage(&of("inode 2", "1")));
     }
 
     #[test]

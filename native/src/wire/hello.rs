@@ -8,6 +8,7 @@ use uuid::Uuid;
 use super::cpu_properties::CpuProperties;
 use super::fingerprint::Fingerprint;
 use super::limits::{MAX_HELLO, MESSAGE_MAX_CHARS};
+use crate::report::ReasonCode;
 
 /// An invalid handshake payload.
 #[derive(Debug, Error)]
@@ -120,6 +121,9 @@ pub struct Refuse {
 pub struct TrialResult {
     /// Why the secondary failed to restore the guest, or `None` on success.
     pub failure: Option<String>,
+    /// The reason code of the failure, if it has one. Releases up to 0.4.0 omit and ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code: Option<ReasonCode>,
 }
 
 /// Why a secondary refuses.
@@ -138,6 +142,8 @@ pub enum RefuseCode {
     Guest,
     /// The machine fingerprints differ.
     Fingerprint,
+    /// The fingerprints name different shared storage. Releases up to 0.4.0 send `Fingerprint` instead.
+    Storage,
     /// This engine is not a secondary.
     Role,
     /// The primary's generation is older than the replica's.
@@ -225,7 +231,7 @@ impl TrialResult {
     /// [`HelloError`].
     pub fn to_payload(&self) -> Result<Vec<u8>, HelloError> {
         let failure = self.failure.as_deref().map(shortened);
-        encode("test restore result", &Self { failure })
+        encode("test restore result", &Self { failure, ..*self })
     }
 
     /// Decodes a `TrialResult` payload. Truncates a long message.
@@ -233,9 +239,9 @@ impl TrialResult {
     /// # Errors
     /// [`HelloError`].
     pub fn from_payload(payload: &[u8]) -> Result<Self, HelloError> {
-        let Self { failure } = decode("test restore result", payload)?;
+        let Self { failure, code } = decode("test restore result", payload)?;
         let failure = failure.as_deref().map(shortened);
-        Ok(Self { failure })
+        Ok(Self { failure, code })
     }
 }
 
@@ -330,11 +336,26 @@ mod tests {
         ] {
             let result = TrialResult {
                 failure: failure.map(str::to_owned),
+                code: failure.and(Some(ReasonCode::NoSpace)),
             };
             let payload = result.to_payload().expect("within the size limit");
             let read = TrialResult::from_payload(&payload).expect("encoder output is valid");
             assert_eq!(read.failure.as_deref(), arrives);
+            assert_eq!(read.code, result.code);
         }
+    }
+
+    #[test]
+    fn a_test_restore_result_may_have_no_code_or_an_unknown_one() {
+        let released = br#"{"failure":"no"}"#;
+        let result = TrialResult::from_payload(released).expect("readable");
+        assert_eq!(result.code, None);
+        assert_eq!(
+            result.to_payload().expect("within the size limit"),
+            released
+        );
+        let newer = TrialResult::from_payload(br#"{"failure":"no","code":"moon-phase","since":3}"#);
+        assert_eq!(newer.expect("readable").code, Some(ReasonCode::Other));
     }
 
     #[test]

@@ -31,6 +31,7 @@ fn input(kind: FrameKind, payload: &[u8]) -> Vec<u8> {
 fn tried(failure: Option<&str>) -> Vec<u8> {
     let result = TrialResult {
         failure: failure.map(str::to_owned),
+        code: None,
     };
     input(
         FrameKind::TrialResult,

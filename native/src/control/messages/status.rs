@@ -7,6 +7,7 @@ use super::compare::{CompareStatus, FollowerState};
 use crate::checkpoint::{EncodingName, Tuning};
 use crate::guest::Suspend;
 use crate::network::PortStatus;
+use crate::report::Cause;
 use crate::spec::Drive;
 
 /// The engine's replication role.
@@ -381,9 +382,17 @@ pub struct Status {
     pub ports: Vec<PortStatus>,
     /// The most recent error. It is cleared when replication or a failing disk recovers.
     pub last_error: Option<String>,
+    /// The reason code of `last_error`, if that error has its own remedy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_error_cause: Option<Cause>,
 }
 
 impl Status {
+    /// Clears `last_error` and its reason code.
+    pub fn clear_error(&mut self) {
+        (self.last_error, self.last_error_cause) = (None, None);
+    }
+
     /// Returns the initial status: a secondary without a replica.
     pub fn at_start(setting: EngineInfo) -> Self {
         let (accel, accel_reason) = setting.accel;
@@ -446,6 +455,7 @@ impl Status {
             drives: Vec::new(),
             ports: Vec::new(),
             last_error: None,
+            last_error_cause: None,
         }
     }
 }

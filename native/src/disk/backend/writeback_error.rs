@@ -3,6 +3,8 @@
 use std::io;
 use std::time::Duration;
 
+use crate::report::ReasonCode;
+
 /// A failure to store a write that has already completed for the guest. The guest must not continue on this host.
 #[derive(Debug, thiserror::Error)]
 pub enum WritebackError {
@@ -36,4 +38,34 @@ pub enum WritebackError {
         /// The time without progress.
         waited: Duration,
     },
+}
+
+impl WritebackError {
+    /// The reason code, if the error has its own remedy.
+    pub fn code(&self) -> Option<ReasonCode> {
+        match self {
+            Self::Foreign { .. } => Some(ReasonCode::ForeignDisk),
+            _ => ReasonCode::of(self),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_reason_code_follows_the_kind_of_the_error_and_not_its_text() {
+        let code = |source| {
+            let store = "vda".to_owned();
+            WritebackError::Io { store, source }.code()
+        };
+        for kind in [io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded] {
+            assert_eq!(code(io::Error::new(kind, "any")), Some(ReasonCode::NoSpace));
+        }
+        assert_eq!(code(io::Error::other("No space left on device")), None);
+        let disks = "vda".to_owned();
+        let foreign = WritebackError::Foreign { disks };
+        assert_eq!(foreign.code(), Some(ReasonCode::ForeignDisk));
+    }
 }

@@ -78,15 +78,9 @@ impl Failure {
     /// Converts a backend error to an NBD error.
     pub fn of_store(error: &io::Error) -> Self {
         match error.kind() {
-            _ if is_full(error) => Self::NoSpace,
+            _ if crate::report::is_full(error) => Self::NoSpace,
             io::ErrorKind::NotConnected => Self::Shutdown,
             _ => Self::Io,
         }
     }
-}
-
-/// Whether the error is `ENOSPC` or `EDQUOT`.
-fn is_full(error: &io::Error) -> bool {
-    use io::ErrorKind::{QuotaExceeded, StorageFull};
-    matches!(error.kind(), StorageFull | QuotaExceeded)
 }

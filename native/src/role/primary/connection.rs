@@ -8,7 +8,7 @@ use crate::fault::{Fault, is_injected};
 use crate::guest::{Devices, Memory, Network};
 use crate::limits::TEST_RESTORE_BACKOFF;
 use crate::link::LinkError;
-use crate::report;
+use crate::report::{self, Cause};
 use crate::wire::compare::{decode_count, decode_unmatched};
 use crate::wire::disk_copies::decode_marks;
 use crate::wire::{ControlKind, FrameKind, Header, TrialResult, Welcome};
@@ -177,7 +177,9 @@ impl<P: Ports> Primary<P> {
         let requested = (self.guest.generation(), self.output.acked_epoch() + 1);
         match &mut self.initial_sync {
             // The secondary may reject the initial sync at any time.
-            Some(_) if result.failure.is_some() => self.sync_rejection = result.failure,
+            Some(_) if result.failure.is_some() => {
+                self.sync_rejection = result.failure.map(|why| (why, result.code));
+            }
             Some(sync)
                 if sync.awaits_test_restore() && (header.generation, header.epoch) == requested =>
             {
@@ -220,7 +222,7 @@ impl<P: Ports> Primary<P> {
             Ok(()) => {}
             Err(Failure::Fatal(fatal)) => return Err(fatal),
             Err(Failure::Link(error)) => self.close_link(engine, Some(&error)),
-            Err(Failure::Sync(why)) => self.abort_initial_sync(engine, &why),
+            Err(Failure::Sync(why, cause)) => self.abort_initial_sync(engine, &why, cause),
             // With a complete replica, a failover follows. Otherwise the guest keeps running, because it may be the only copy.
             Err(Failure::Tracking(error)) if self.peer.is_confirmed() => return Err(error.into()),
             Err(Failure::Tracking(error)) => {
@@ -228,7 +230,7 @@ impl<P: Ports> Primary<P> {
                 self.peer.forget_replica();
                 let why = report::chain(&error);
                 let why = format!("cannot build a replica: dirty-page tracking failed: {why}");
-                self.abort_initial_sync(engine, &why);
+                self.abort_initial_sync(engine, &why, None);
             }
             // If QEMU recovers, only the initial sync is aborted, because the guest may be the only copy.
             Err(Failure::Save(error)) => {
@@ -239,7 +241,7 @@ impl<P: Ports> Primary<P> {
                 self.finish_shutdown_if_solo(engine);
                 let why = report::chain(&error);
                 let why = format!("cannot build a replica: failed to save the guest state: {why}");
-                self.abort_initial_sync(engine, &why);
+                self.abort_initial_sync(engine, &why, None);
                 self.guest.resume(engine)?;
             }
         }
@@ -247,10 +249,10 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Aborts the initial sync and backs off before reconnecting. The guest keeps running.
-    fn abort_initial_sync(&mut self, engine: &mut Engine<P>, why: &str) {
+    fn abort_initial_sync(&mut self, engine: &mut Engine<P>, why: &str, cause: Option<Cause>) {
         let message = format!("{why} (retrying in {} s)", TEST_RESTORE_BACKOFF.as_secs());
         self.close_link(engine, None);
-        engine.report_error(message);
+        engine.report_error_with(message, cause);
         (self.peer).back_off(engine, &self.output, TEST_RESTORE_BACKOFF);
         self.publish_status(engine);
     }

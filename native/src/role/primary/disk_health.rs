@@ -5,7 +5,7 @@ use std::time::Instant;
 use super::{Engine, Fatal, Ports};
 use crate::disk::Storage;
 use crate::fault::{Fault, is_injected};
-use crate::report;
+use crate::report::{self, ReasonCode};
 
 /// Observed progress and errors of the storage backends.
 #[derive(Debug)]
@@ -47,7 +47,9 @@ impl DiskHealth {
             }
             if !std::mem::replace(&mut self.has_failed, true) {
                 let why = report::chain(&lost);
-                engine.report_error(format!("{why}; retrying until the write succeeds"));
+                let cause = lost.code().map(|code| code.on(&engine.spec.node));
+                engine
+                    .report_error_with(format!("{why}; retrying until the write succeeds"), cause);
             }
         }
         Ok(())
@@ -65,7 +67,8 @@ impl DiskHealth {
     /// decides whether a failover would help.
     pub fn publish<P: Ports>(&mut self, engine: &Engine<P>, disks: &impl Storage) {
         if let Some(refused) = disks.take_guest_error() {
-            engine.report_error(report::chain(&refused));
+            let cause = ReasonCode::of(&refused).map(|code| code.on(&engine.spec.node));
+            engine.report_error_with(report::chain(&refused), cause);
         }
         let now = engine.now();
         let done = disks.completed_operations();
@@ -83,7 +86,7 @@ impl DiskHealth {
         engine.shared_status.update(|status| {
             let are_failing = disks.are_failing();
             if status.disks_refuse && !are_failing {
-                status.last_error = None;
+                status.clear_error();
             }
             status.disks_refuse = are_failing && hung.is_none();
             status.disks_wait_ms = u64::try_from(waited.as_millis()).unwrap_or(u64::MAX);

@@ -112,13 +112,13 @@ impl<P: Ports> Primary<P> {
     /// Fails if the secondary has rejected the initial sync, or the test restore has timed out.
     fn check_test_restore(&mut self, engine: &mut Engine<P>) -> Result<(), Failure> {
         let timeout = || (self.initial_sync.as_ref()?).test_restore_timeout(engine.now());
-        let Some(why) = self.sync_rejection.take().or_else(timeout) else {
+        let rejection = self.sync_rejection.take();
+        let Some((why, code)) = rejection.or_else(|| Some((timeout()?, None))) else {
             return Ok(());
         };
         let node = self.peer.name();
-        Err(Failure::Sync(format!(
-            "{node} cannot host a replica: {why}"
-        )))
+        let why = format!("{node} cannot host a replica: {why}");
+        Err(Failure::Sync(why, code.map(|code| code.on(node))))
     }
 
     fn deliver_inputs(&mut self, engine: &mut Engine<P>) -> Result<(), Failure> {

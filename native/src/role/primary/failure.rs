@@ -3,6 +3,7 @@
 use super::Fatal;
 use crate::guest::GuestError;
 use crate::link::LinkError;
+use crate::report::Cause;
 
 /// Why a part could not finish its work. All but `Fatal` end the link and leave the guest running.
 #[derive(Debug)]
@@ -16,7 +17,7 @@ pub enum Failure {
     /// Saving the guest failed while no complete replica exists. QEMU may still be in the save.
     Save(GuestError),
     /// The initial sync cannot complete, for the given reason.
-    Sync(String),
+    Sync(String, Option<Cause>),
 }
 
 impl From<Fatal> for Failure {

@@ -65,6 +65,7 @@ use crate::control::messages::GuestState;
 use crate::control::{Event, Role, State};
 use crate::disk::{DiskReplicas, Storage};
 use crate::guest::{Devices, GuestTime, RunControl};
+use crate::report::ReasonCode;
 
 /// Interval at which the event loop publishes its counters.
 const PUBLISH_INTERVAL: Duration = Duration::from_millis(100);
@@ -80,7 +81,7 @@ pub struct Primary<P: Ports> {
     comparison: Comparison,
     initial_sync: Option<InitialSync>,
     /// Why the secondary rejected the initial sync. It outlives the link, until the failure is handled.
-    sync_rejection: Option<String>,
+    sync_rejection: Option<(String, Option<ReasonCode>)>,
     demotion: Option<Demotion<P>>,
     drive_changes: DriveChanges,
     /// When the frozen state began.

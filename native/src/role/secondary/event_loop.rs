@@ -67,7 +67,7 @@ impl<P: Ports> Secondary<P> {
                 }
             }
             if let Some(verdict) = self.test_restore.poll() {
-                let sent = self.finish_test_restore(engine, verdict);
+                let sent = self.finish_test_restore(engine, verdict, None);
                 self.settle(engine, sent);
             }
             while let Ok(order) = engine.commands.try_recv() {
@@ -104,7 +104,7 @@ impl<P: Ports> Secondary<P> {
             // The result of a test restore also rejects an initial sync for other reasons.
             Err(lost) => {
                 let why = disks::explain(engine, &lost);
-                self.finish_test_restore(engine, (self.replica.epoch + 1, Some(why)))
+                self.finish_test_restore(engine, (self.replica.epoch + 1, Some(why)), lost.code())
             }
         };
         self.settle(engine, sent);

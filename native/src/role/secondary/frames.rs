@@ -9,6 +9,7 @@ use crate::disk::{DiskReplicas, Storage};
 use crate::fault::{Fault, is_injected};
 use crate::guest::{Devices, Memory, TestRestore};
 use crate::link::LinkError;
+use crate::report::ReasonCode;
 use crate::role::host_clocks::Arrival;
 use crate::role::replica::ReplicaState;
 use crate::wire::disk_copies::decode_copies;
@@ -165,7 +166,7 @@ impl<P: Ports> Secondary<P> {
             }
             FrameKind::Trial => {
                 if let Some(verdict) = self.test_restore.begin(header.epoch)? {
-                    self.finish_test_restore(engine, verdict)?;
+                    self.finish_test_restore(engine, verdict, None)?;
                 }
             }
             FrameKind::Handover if self.replica.can_be_handed_over(&header) => {
@@ -302,12 +303,15 @@ impl<P: Ports> Secondary<P> {
         &mut self,
         engine: &Engine<P>,
         (epoch, failure): Verdict,
+        code: Option<ReasonCode>,
     ) -> Result<(), LinkError> {
         let generation = self.replica.generation;
         self.test_restore = TestRestoreStage::Passed;
         if let Some(why) = &failure {
             self.discard_replica();
-            engine.report_error(format!("{} cannot host a replica: {why}", engine.spec.node));
+            let node = &engine.spec.node;
+            let cause = code.map(|code| code.on(node));
+            engine.report_error_with(format!("{node} cannot host a replica: {why}"), cause);
         } else {
             tracing::info!(generation, epoch, "{} passed", P::TestRestore::NAME);
         }
@@ -316,7 +320,7 @@ impl<P: Ports> Secondary<P> {
             connection.sync_rejected = failure.is_some();
         }
         let payload =
-            (TrialResult { failure }.to_payload()).expect("the message is truncated to fit");
+            (TrialResult { failure, code }.to_payload()).expect("the message is truncated to fit");
         let kind = ControlKind::TrialResult;
         (self.peer).send(|encoder| encoder.control(kind, generation, epoch, &payload))?;
         self.publish_status(engine);

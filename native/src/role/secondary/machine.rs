@@ -30,7 +30,12 @@ pub fn handle_mismatch<P: Ports>(
                     "{node} cannot use the running guest's definition: {failure}; {message}"
                 );
             }
-            refusals.refuse(engine, caller, RefuseCode::Fingerprint, message);
+            let code = if own.has_same_storage(&caller.hello.fingerprint) {
+                RefuseCode::Fingerprint
+            } else {
+                RefuseCode::Storage
+            };
+            refusals.refuse(engine, caller, code, message);
             None
         }
     }

@@ -78,7 +78,7 @@ pub fn of(
     });
     let stores = stores.collect::<io::Result<Vec<_>>>()?;
     if !stores.is_empty() {
-        value("stores of the disks", &stores.join(", "));
+        value(Fingerprint::STORES, &stores.join(", "));
     }
     for (index, cdrom) in machine.cdroms.iter().enumerate() {
         if let Some(path) = &cdrom.medium {

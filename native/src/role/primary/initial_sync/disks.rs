@@ -51,7 +51,7 @@ impl InitialSync {
                 "cannot build a replica: failed to read a guest disk: {}",
                 report::chain(&error)
             );
-            return Err(Failure::Sync(why));
+            return Err(Failure::Sync(why, None));
         }
         let Some(disk_pending) = disks.unsent_bytes() else {
             self.awaits_disk_batch = true;

@@ -347,11 +347,12 @@ impl InitialSync {
             Verdict::Continue => return Ok(None),
             Verdict::StopAndCopy => {}
             Verdict::Abort => {
-                return Err(Failure::Sync(format!(
+                let why = format!(
                     "initial sync to {} does not converge with the guest throttled to {}%; use a faster link",
                     parts.peer.name(),
                     100 - THROTTLE_MAX_PERCENT
-                )));
+                );
+                return Err(Failure::Sync(why, None));
             }
         }
         let readiness = parts.prepare_save(engine).map_err(Failure::Save)?;

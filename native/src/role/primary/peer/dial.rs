@@ -8,11 +8,12 @@ use std::time::Duration;
 use super::Peer;
 use super::ack_timeout::AckTimeout;
 use super::dial_errors::DialErrors;
+use crate::control::Status;
 use crate::fault::{Fault, is_injected};
 use crate::guest::Vm;
 use crate::limits::{RELINK_PAUSE, WRONG_PEER_BACKOFF};
 use crate::link::{Dial, DialError};
-use crate::report;
+use crate::report::{self, Cause, ReasonCode};
 use crate::role::primary::{Engine, Execution, OutputCommit, PeerLink, Ports};
 use crate::spec::Machine;
 use crate::wire::limits::{PROTOCOL_MAX, PROTOCOL_MIN, PROTOCOL_TPM};
@@ -87,6 +88,8 @@ impl<P: Ports> Peer<P> {
         let result = engine.dialer.result()?;
         // Discard an attempt that this engine began before it last became primary.
         let revision = self.dialing.take()?;
+        let code = result.as_ref().err().and_then(reason_code);
+        let cause = code.map(|code| code.on(self.name()));
         let message = match result {
             Err(error) => explain(self.name(), &error, &engine.spec.machine),
             // The mode may have changed since dialing started.
@@ -108,7 +111,7 @@ impl<P: Ports> Peer<P> {
                 }
             },
         };
-        self.note_dial_failure(engine, output, message);
+        self.note_dial_failure(engine, output, message, cause);
         None
     }
 
@@ -116,7 +119,7 @@ impl<P: Ports> Peer<P> {
     pub fn connect(&mut self, engine: &Engine<P>, accepted: Accepted<P>) -> Welcome {
         let welcome = accepted.welcome;
         if engine.link_revisions.established.get() != accepted.revision {
-            (engine.shared_status).update(|status| status.last_error = None);
+            (engine.shared_status).update(Status::clear_error);
         }
         engine.note_established(accepted.revision);
         self.reconnect.connected();
@@ -146,6 +149,7 @@ impl<P: Ports> Peer<P> {
         engine: &Engine<P>,
         output: &OutputCommit,
         mut message: String,
+        cause: Option<Cause>,
     ) {
         let now = engine.now();
         if self.link.is_some() {
@@ -156,7 +160,7 @@ impl<P: Ports> Peer<P> {
             self.reconnect.failed(&engine.spec.peers, solo);
         }
         if self.dial_errors.note(&message, now) {
-            engine.report_error(message);
+            engine.report_error_with(message, cause);
         }
     }
 }
@@ -196,6 +200,11 @@ fn oldest_protocol(machine: &Machine) -> u16 {
     }
 }
 
+fn reason_code(error: &DialError) -> Option<ReasonCode> {
+    matches!(error, DialError::Refused { refuse, .. } if refuse.code == RefuseCode::Storage)
+        .then_some(ReasonCode::StorageDiffers)
+}
+
 fn explain(node: &str, error: &DialError, machine: &Machine) -> String {
     let why = report::chain(error);
     match error {
@@ -216,6 +225,22 @@ mod tests {
 
     use super::*;
     use crate::wire::Refuse;
+
+    #[test]
+    fn only_the_code_of_a_refusal_gives_a_reason_code() {
+        let refused = |code| DialError::Refused {
+            address: ([10, 0, 0, 2], 7900).into(),
+            refuse: Refuse {
+                code,
+                message: "stores of the disks".to_owned(),
+            },
+        };
+        assert_eq!(
+            reason_code(&refused(RefuseCode::Storage)),
+            Some(ReasonCode::StorageDiffers)
+        );
+        assert_eq!(reason_code(&refused(RefuseCode::Fingerprint)), None);
+    }
 
     #[test]
     fn only_a_guest_with_a_tpm_excludes_an_older_peer() {

@@ -1,0 +1,58 @@
+// Reason codes identify the problems that have their own remedy. They are a stable interface: see docs/compatibility.md.
+import * as v from 'valibot';
+
+export const reasonCodes = [
+  // The engine sets these. See native/src/report.rs.
+  'no-space',
+  'foreign-disk',
+  'storage-differs',
+  // The supervisor sets these.
+  'slow-link',
+  'guest-unreachable',
+  'network-missing',
+  'network-recovering',
+] as const;
+export type ReasonCode = (typeof reasonCodes)[number];
+
+/** Without `node`, the problem arose on the node that reports it. */
+const cause = v.object({ code: v.picklist(reasonCodes), node: v.optional(v.string()) });
+export type Cause = v.InferOutput<typeof cause>;
+
+/** Reads a code of a later release as a missing one. */
+export const optionalCause = v.fallback(v.optional(cause), undefined);
+
+/** A message for people, and its reason code if it has one. */
+export interface Problem {
+  readonly reason: string;
+  readonly cause?: Cause | undefined;
+}
+
+/** A plain message is a problem without a reason code. */
+export function asProblem(problem: Problem | string): Problem {
+  return typeof problem === 'string' ? { reason: problem } : problem;
+}
+
+/** Returns the value of the cause attribute, `CODE[:NODE]`, or null to delete it. */
+export function formatCause(value: Cause | undefined): string | null {
+  if (!value) return null;
+  return value.node === undefined ? value.code : `${value.code}:${value.node}`;
+}
+
+/** Returns undefined for a missing value and for a code that this version does not know. */
+export function parseCause(value = ''): Cause | undefined {
+  const [, code, node] = /^([^:]+)(?::(\S+))?$/.exec(value) ?? [];
+  return v.parse(optionalCause, { code, node });
+}
+
+/**
+ * Release 0.4.0 publishes no reason code, and these are its fixed messages. Its network attribute cannot replace them,
+ * because it does not show whether the node also fails to write state.json.
+ */
+const NETWORK_REASONS_0_4_0 =
+  /^the guest would be unreachable|must stay up for a while before the guest moves here$/;
+
+/** Whether a secondary reports the guest's network as its problem. */
+export function isReplicaNetworkProblem(problem: Problem): boolean {
+  if (!problem.cause) return NETWORK_REASONS_0_4_0.test(problem.reason);
+  return problem.cause.code === 'network-missing' || problem.cause.code === 'network-recovering';
+}
