@@ -2,7 +2,7 @@
 import type { ClusterStatus } from './cluster-status.js';
 import type { FencingDevice, FencingSettings } from './fencing-settings.js';
 import type { Hazard } from './hazards.js';
-import { fencingProblem, LEAVES_RUNNING } from './power-fencing.js';
+import { fencingFault, LEAVES_RUNNING } from './power-fencing.js';
 
 type Resources = Pick<ClusterStatus, 'instances' | 'failures'>;
 
@@ -11,9 +11,9 @@ export function fencingHazards(
   status: Resources,
   nodes: readonly string[],
 ): Hazard[] {
-  const problem = fencingProblem(settings.fencing, settings.non_power_agent);
-  if (problem !== undefined) {
-    const [cause = '', next_step = ''] = problem.split(': ');
+  const fault = fencingFault(settings.fencing, settings.non_power_agent);
+  if (fault) {
+    const [cause, next_step] = fault;
     return [{ reason: `${cause}: the guest cannot fail over`, next_step }];
   }
   if (settings.diskless) return [];

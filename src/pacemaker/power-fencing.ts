@@ -34,10 +34,23 @@ function levelsOf(cib: Element, node: string): readonly (readonly string[])[] {
 }
 
 /** Returns the cause and the remedy if fencing cannot guarantee that a node is off. Pure. */
-export function fencingProblem(fencing: boolean, nonPowerAgent: string | undefined): string | undefined {
+export function fencingFault(
+  fencing: boolean,
+  nonPowerAgent: string | undefined,
+): readonly [cause: string, remedy: string] | undefined {
   if (!fencing)
-    return 'fencing is turned off in this cluster: run pcs property set stonith-enabled=true (or fencing-enabled=true, if that is in use)';
-  return nonPowerAgent === undefined
-    ? undefined
-    : `${nonPowerAgent} does not power nodes off: add a level with a power fencing device for each node by name (pcs stonith level)`;
+    return [
+      'fencing is turned off in this cluster',
+      'run pcs property set stonith-enabled=true (or fencing-enabled=true, if that is in use)',
+    ];
+  if (nonPowerAgent === undefined) return undefined;
+  return [
+    `${nonPowerAgent} does not power nodes off`,
+    'add a level with a power fencing device for each node by name (pcs stonith level)',
+  ];
+}
+
+/** {@link fencingFault} as one message. */
+export function fencingProblem(fencing: boolean, nonPowerAgent: string | undefined): string | undefined {
+  return fencingFault(fencing, nonPowerAgent)?.join(': ');
 }
