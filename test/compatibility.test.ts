@@ -111,6 +111,7 @@ test('the node attributes and the fencing constraint keep their names', () => {
     advice: 'kemari-advice-vm1',
     outdate_request: 'kemari-ask-vm1',
     candidate: 'kemari-candidate-vm1',
+    cause: 'kemari-cause-vm1',
     disk_check: 'kemari-check-vm1',
     endpoint: 'kemari-endpoint-vm1',
     last_failure: 'kemari-failure-vm1',

@@ -10,8 +10,8 @@ import {
 import type { WitnessStatus } from '../state/witness-attribute.js';
 import { guestStateOf, IN_SYNC } from '../supervisor/model/status-attribute.js';
 import type { DatedCondition } from '../supervisor/model/condition.js';
-import { deriveProtection, primaryConditions, SLOW_LINK_REASON } from '../supervisor/model/protection.js';
-import { RECOVERING_REASON, UNREACHABLE_REASON } from '../supervisor/network/decide-network.js';
+import { deriveProtection, primaryConditions } from '../supervisor/model/protection.js';
+import { remedyFor } from './remedies.js';
 
 export const vmStates = [
   ...primaryConditions,
@@ -83,8 +83,9 @@ function assessPrimary(
   const { name, reason } = deriveProtection(state, {
     crashed: loss?.name === 'crashed' ? (loss.reason ?? 'the guest crashed') : undefined,
     unhealthy: loss?.name === 'unhealthy' ? (loss.reason ?? 'the guest is unhealthy') : undefined,
-    replication: loss?.reason,
+    replication: typeof loss?.reason === 'string' ? { reason: loss.reason } : undefined,
   });
+  const remedy = remedyFor(loss?.cause, node, resource);
   const advise = (why: string, next_step: string) => verdict(name, why, next_step, loss?.since_ms);
   switch (name) {
     case 'protected':
@@ -97,14 +98,7 @@ function assessPrimary(
         `run on ${node}: kemari fence-peer ${resource} --dry-run`,
       );
     case 'unhealthy':
-      return advise(
-        reason,
-        reason === SLOW_LINK_REASON
-          ? 'check the speed, load and packet loss of the sync link (see docs/sizing.md)'
-          : (networkAdvice(reason, node) ??
-              fullDiskAdvice(reason, node) ??
-              `check the guest and its disks on ${node}`),
-      );
+      return advise(reason, remedy ?? `check the guest and its disks on ${node}`);
     case 'syncing':
       return advise(
         `the initial sync is at ${/\d+%/.exec(status)?.[0] ?? '0%'}`,
@@ -112,37 +106,10 @@ function assessPrimary(
       );
     case 'unprotected': {
       const checkLink = `check the sync link and the other node; ${node} retries automatically (see docs/troubleshooting.md)`;
-      const obstacle: Obstacle = missingSecondary(evidence, node) ?? [
-        reason,
-        overwriteAdvice(reason) ?? localDiskAdvice(reason) ?? fullDiskAdvice(reason, node) ?? checkLink,
-      ];
+      const obstacle: Obstacle = missingSecondary(evidence, node) ?? [reason, remedy ?? checkLink];
       return advise(...obstacle);
     }
   }
-}
-
-function networkAdvice(reason: string, node: string): string | undefined {
-  if (!reason.startsWith(UNREACHABLE_REASON)) return undefined;
-  return `repair this on ${node}; the guest moves by itself if another node can take over and has this network`;
-}
-
-/** The secondary's engine words this refusal; see role/secondary/disks.rs. Either node may have the wrong disk. */
-function overwriteAdvice(reason: string): string | undefined {
-  const [command] = /run on \S+: kemari invalidate \S+/.exec(reason) ?? [];
-  return command && `check the disk paths on both nodes; if they are right, ${command}`;
-}
-
-/** The engine names this item of the fingerprint; see guest/qemu/machine/fingerprint.rs. */
-function localDiskAdvice(reason: string): string | undefined {
-  if (!reason.includes('stores of the disks')) return undefined;
-  return 'mount the same storage on both nodes, or follow "Local disks without disk_mode" in docs/troubleshooting.md';
-}
-
-/** The engine quotes the text of ENOSPC. A secondary's refusal begins with its name. */
-function fullDiskAdvice(reason: string, primary: string): string | undefined {
-  if (!reason.includes('No space left on device')) return undefined;
-  const [, node = primary] = /^(\S+) cannot host a replica/.exec(reason) ?? [];
-  return `free space on ${node}; the engine retries automatically`;
 }
 
 /** Explains why no other node has an instance. Returns undefined if one has. */
@@ -196,9 +163,8 @@ function assessFailover(
   }
   if (replica.condition?.name === 'unready' || replica.status !== IN_SYNC.ready) {
     const why = `${replica.node} cannot take over: ${replica.condition?.reason ?? replica.status}`;
-    const next_step = why.endsWith(RECOVERING_REASON)
-      ? `kemari status ${resource} --wait`
-      : `repair this on ${replica.node}`;
+    const next_step =
+      remedyFor(replica.condition?.cause, replica.node, resource) ?? `repair this on ${replica.node}`;
     return verdict('unprotected', why, next_step, replica.condition?.since_ms);
   }
   const obstacle = promotionObstacle(cluster, resource, replica.node);

@@ -2,11 +2,12 @@
 import { attributeName } from '../common/node-attributes.js';
 import { messageOf } from '../common/error.js';
 import type { Environment } from '../common/paths.js';
+import { parseCause } from '../common/reason-code.js';
 import type { Element } from '../common/xml.js';
 import type { ClusterStatus, NodeStatus } from '../pacemaker/cluster-status.js';
 import { cibConfiguration, clusterStatus, queryAttributes } from '../pacemaker/tools.js';
 import { guestStateOf } from '../supervisor/model/status-attribute.js';
-import { parseCondition } from '../supervisor/model/condition.js';
+import { parseCondition, type DatedCondition } from '../supervisor/model/condition.js';
 import { withBootAdvice } from './boot-advice.js';
 import { assess, type InstanceReport, type Verdict, type VmEvidence } from './assess.js';
 import { localResources, readLocalInstance, type LocalInstance } from './local-instance.js';
@@ -63,12 +64,12 @@ export async function readOverview(
     const [instance, statuses, conditions] = await Promise.all([
       readLocalInstance(resource, env),
       queryAttributes(attributeName('status', resource)),
-      queryAttributes(attributeName('protection', resource)),
+      queryConditions(resource),
     ]);
     const published = [...statuses].map(([node, status]) => ({
       node,
       status,
-      condition: parseCondition(conditions.get(node)),
+      condition: conditions.get(node),
     }));
     const evidence = evidenceOf(resource, await cluster, instance.report, published);
     const protection = await withNewestNode(evidence, await withBootAdvice(evidence, protectionOf(evidence)));
@@ -86,6 +87,20 @@ export async function readOverview(
   const configured = typeof status === 'string' || only !== undefined ? [] : status.vms.map(({ id }) => id);
   vms.push(...(await Promise.all(configured.filter((id) => !first.includes(id)).map(read))));
   return { cluster: status, vms: vms.sort((a, b) => (a.resource < b.resource ? -1 : 1)) };
+}
+
+/** The condition of each node that publishes one. The reason codes cost another query, which a healthy VM does not need. */
+export async function queryConditions(resource: string): Promise<ReadonlyMap<string, DatedCondition>> {
+  const conditions = new Map<string, DatedCondition>();
+  for (const [node, value] of await queryAttributes(attributeName('protection', resource))) {
+    const condition = parseCondition(value);
+    if (condition) conditions.set(node, condition);
+  }
+  if ([...conditions.values()].every(({ reason }) => reason === null)) return conditions;
+  const causes = await queryAttributes(attributeName('cause', resource));
+  for (const [node, condition] of conditions)
+    if (condition.reason !== null) condition.cause = parseCause(causes.get(node));
+  return conditions;
 }
 
 function firstLineOf(error: unknown): string {

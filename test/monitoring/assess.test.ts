@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { obstacles } from '../../src/cli/check-protection.js';
+import { parseCause, type ReasonCode } from '../../src/common/reason-code.js';
 import { parseXml } from '../../src/common/xml.js';
 import type { ReportedEngineStatus } from '../../src/engine/messages.js';
 import type { VmState } from '../../src/monitoring/assess.js';
@@ -31,15 +32,18 @@ function cluster(change: Variation = {}): ClusterStatus {
   );
 }
 
-/** The status attribute and the protection attribute of n1, then those of n2. */
-type Attributes = readonly (readonly [status: string, protection?: string])[];
+/** The status, protection and cause attributes of n1, then those of n2. */
+type Attributes = readonly (readonly [status: string, protection?: string, cause?: string])[];
 
 function protection(status: ClusterStatus | string, attributes: Attributes) {
-  const published = attributes.map(([value, condition], at) => ({
-    node: `n${at + 1}`,
-    status: value,
-    condition: parseCondition(condition),
-  }));
+  const published = attributes.map(([value, text, cause], at) => {
+    const condition = parseCondition(text);
+    return {
+      node: `n${at + 1}`,
+      status: value,
+      condition: condition && { ...condition, cause: parseCause(cause) },
+    };
+  });
   return protectionOf(evidenceOf('vm1', status, undefined, published));
 }
 
@@ -86,20 +90,6 @@ test.each<[string, ClusterStatus | string, Attributes, VmState, RegExp]>([
     [['solo', 'unprotected: sync keys differ'], ['empty']],
     'unprotected',
     /keys differ/,
-  ],
-  [
-    'a refused resync',
-    cluster(),
-    [['solo', 'unprotected: unknown data on vda; run on n2: kemari invalidate vm1 (retrying)'], ['empty']],
-    'unprotected',
-    /check the disk paths on both nodes; if they are right, run on n2: kemari invalidate vm1$/,
-  ],
-  [
-    'local disks that are configured as shared',
-    cluster(),
-    [['solo', 'unprotected: the machine configuration differs: stores of the disks: "inode 1"'], ['empty']],
-    'unprotected',
-    /Local disks without disk_mode/,
   ],
   [
     'a node that runs only Corosync',
@@ -234,23 +224,6 @@ test.each<[string, ClusterStatus | string, Attributes, VmState, RegExp]>([
     'unknown',
     /no quorum.*"Nothing starts after a node is lost"/,
   ],
-  [
-    'a full disk on the secondary',
-    cluster(),
-    [
-      ['solo', 'unprotected: n2 cannot host a replica: failed to write: No space left on device'],
-      ['outdated'],
-    ],
-    'unprotected',
-    /free space on n2/,
-  ],
-  [
-    'a full disk on the primary',
-    cluster(),
-    [['solo', 'unhealthy: guest writes are waiting: No space left on device'], ['outdated']],
-    'unhealthy',
-    /free space on n1/,
-  ],
   ['no guest', cluster(), [['empty'], ['empty']], 'down', /no node runs the guest/],
   [
     'a disabled resource',
@@ -264,6 +237,51 @@ test.each<[string, ClusterStatus | string, Attributes, VmState, RegExp]>([
   const found = protection(status, attributes);
   expect(found).toMatchObject({ protected: false, state });
   expect(`${found.reason} ${found.next_step}`).toMatch(text);
+});
+
+/** The attributes with which a node reports a problem in each condition. */
+const REPORTS = {
+  unprotected: (reason: string, cause?: string): Attributes => [
+    ['solo', `unprotected: ${reason}`, cause ?? ''],
+    ['empty'],
+  ],
+  unhealthy: (reason: string, cause?: string): Attributes => [
+    ['protected', `unhealthy: ${reason}`, cause ?? ''],
+    ['in sync'],
+  ],
+  unready: (reason: string, cause?: string): Attributes => [
+    ['protected'],
+    ['in sync', `unready: ${reason}`, cause ?? ''],
+  ],
+};
+
+const REMEDIES: Record<ReasonCode, readonly [condition: keyof typeof REPORTS, node: string, remedy: RegExp]> =
+  {
+    'no-space': ['unprotected', ':n2', /^free space on n2;/],
+    'foreign-disk': [
+      'unprotected',
+      ':n2',
+      /^check the disk paths on both nodes; if they are right, run on n2: kemari invalidate vm1$/,
+    ],
+    'storage-differs': ['unprotected', ':n2', /Local disks without disk_mode/],
+    'slow-link': ['unhealthy', '', /packet loss of the sync link/],
+    'guest-unreachable': ['unhealthy', '', /^repair this on n1; the guest moves by itself/],
+    'network-missing': ['unready', '', /^repair this on n2$/],
+    'network-recovering': ['unready', '', /^kemari status vm1 --wait$/],
+  };
+
+test.each(Object.entries(REMEDIES))('%s has its remedy with any wording', (code, [name, node, remedy]) => {
+  for (const reason of ['reworded', 'n3 cannot host a replica: No space left on device'])
+    expect(protection(cluster(), REPORTS[name](reason, code + node)).next_step).toMatch(remedy);
+});
+
+test.each([
+  ['unprotected', /^check the sync link/],
+  ['unhealthy', /^check the guest and its disks on n1$/],
+  ['unready', /^repair this on n2$/],
+] as const)('%s has the generic remedy if the code is missing or unknown', (name, remedy) => {
+  for (const cause of [undefined, 'moon-phase:n2'])
+    expect(protection(cluster(), REPORTS[name]('No space left on device', cause)).next_step).toMatch(remedy);
 });
 
 test('the cause replaces "Simulated failure"', () => {
@@ -292,6 +310,23 @@ test('supervisors of the last release give a protected VM', () => {
     primary: 'n1',
     since_ms: null,
   });
+});
+
+test.each([
+  ['no-space', /^free space on n1;/],
+  ['moon-phase', /^check the guest/],
+])('the local engine and the local supervisor may report the code %s', (code, remedy) => {
+  const reply = replyOf('primary');
+  const cause = { code: code as ReasonCode, node: 'n1' };
+  const engine = { ...reply.engine, disks_refuse: true, last_error: 'reworded', last_error_cause: cause };
+  const condition = { name: 'unhealthy', reason: 'reworded', since_ms: null, cause } as const;
+  for (const details of [
+    { ...reply, engine },
+    { ...reply, condition },
+  ]) {
+    const { report } = localInstanceOf(details);
+    expect(protectionOf(evidenceOf('vm1', cluster(), report, [])).next_step).toMatch(remedy);
+  }
 });
 
 test('a secondary that has lost its link does not trust the attributes of the primary', () => {

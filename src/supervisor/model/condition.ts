@@ -2,10 +2,11 @@
 import * as v from 'valibot';
 import { limits } from '../../common/limits.js';
 import { printable } from '../../common/printable.js';
+import { asProblem, optionalCause, type Problem } from '../../common/reason-code.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { asciiText } from '../../pacemaker/exit-reason.js';
 import { formatTimestamp } from './status-attribute.js';
-import { deriveProtection, primaryConditions, SLOW_LINK_REASON } from './protection.js';
+import { deriveProtection, primaryConditions } from './protection.js';
 
 /** `unready` describes a complete replica that cannot be promoted. */
 const conditionNames = [...primaryConditions, 'unready'] as const;
@@ -13,6 +14,7 @@ const conditionNames = [...primaryConditions, 'unready'] as const;
 export const datedCondition = v.object({
   name: v.picklist(conditionNames),
   reason: v.nullable(v.string()),
+  cause: optionalCause,
   /** When protection began or was lost, in Unix milliseconds. Null if that was before the supervisor started. */
   since_ms: v.nullable(v.number()),
 });
@@ -22,25 +24,25 @@ export type Condition = Omit<DatedCondition, 'since_ms'>;
 export interface ConditionEvidence {
   readonly engine: Pick<
     EngineStatus,
-    'state' | 'crash' | 'disks_wait_ms' | 'disks_refuse' | 'ack_wait_ms' | 'last_error'
+    'state' | 'crash' | 'disks_wait_ms' | 'disks_refuse' | 'ack_wait_ms' | 'last_error' | 'last_error_cause'
   >;
   /** Why a health check or the guest agent indicates a broken guest. */
-  readonly guest_problem?: string | undefined;
+  readonly guest_problem?: Problem | string | undefined;
   /** Why this node could not be promoted although it has a replica. */
-  readonly replica_problem?: string | undefined;
+  readonly replica_problem?: Problem | string | undefined;
 }
 
 /** Returns undefined if no guest runs here and nothing is wrong with the replica. Pure. */
 export function conditionOf(evidence: ConditionEvidence): Condition | undefined {
   const { engine, guest_problem, replica_problem } = evidence;
-  const { state, crash, last_error } = engine;
+  const { state, crash } = engine;
   if (state === 'in-sync' && replica_problem !== undefined)
-    return { name: 'unready', reason: replica_problem };
+    return { name: 'unready', ...asProblem(replica_problem) };
   if (!runsGuest(state)) return undefined;
   return deriveProtection(state, {
     crashed: crash === null ? undefined : crashReason(crash),
     unhealthy: diskProblem(engine) ?? linkProblem(engine) ?? guest_problem,
-    replication: last_error,
+    replication: lastError(engine),
   });
 }
 
@@ -50,15 +52,20 @@ function crashReason(event: string): string {
     : 'the guest panicked and is paused';
 }
 
-function diskProblem(engine: ConditionEvidence['engine']): string | undefined {
-  if (engine.disks_refuse) return engine.last_error ?? "the guest's disks return I/O errors";
+function lastError({ last_error, last_error_cause }: ConditionEvidence['engine']): Problem | undefined {
+  return last_error === null ? undefined : { reason: last_error, cause: last_error_cause };
+}
+
+function diskProblem(engine: ConditionEvidence['engine']): Problem | string | undefined {
+  if (engine.disks_refuse) return lastError(engine) ?? "the guest's disks return I/O errors";
   return engine.disks_wait_ms >= limits.disk_errors_ms ? "the guest's disks do not respond" : undefined;
 }
 
 /** The engine keeps a link that still makes progress, however slowly. */
-function linkProblem({ state, ack_wait_ms }: ConditionEvidence['engine']): string | undefined {
+function linkProblem({ state, ack_wait_ms }: ConditionEvidence['engine']): Problem | undefined {
   if (state !== 'protected' || ack_wait_ms < limits.slow_link_ms) return undefined;
-  return SLOW_LINK_REASON;
+  const reason = "the sync link is too slow, and delays the guest's output by seconds";
+  return { reason, cause: { code: 'slow-link' } };
 }
 
 /** Dates the conditions. A change between two unprotected conditions keeps the time at which protection was lost. */

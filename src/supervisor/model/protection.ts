@@ -1,4 +1,5 @@
 // Derives the protection of a running guest. The protection attribute, the monitor and `kemari status` all use this rule.
+import { asProblem, type Problem } from '../../common/reason-code.js';
 import type { GuestState } from '../../engine/messages.js';
 
 export const primaryConditions = [
@@ -15,24 +16,21 @@ export const primaryConditions = [
 /** The reported problems of a running guest, each with its reason. */
 export interface Problems {
   readonly crashed?: string | undefined;
-  readonly unhealthy?: string | undefined;
+  readonly unhealthy?: Problem | string | undefined;
   /** Why replication has stopped. */
-  readonly replication?: string | null | undefined;
+  readonly replication?: Problem | undefined;
 }
 
 export type GuestProtection =
   | { readonly name: 'protected' | 'syncing'; readonly reason: null }
-  | { readonly name: 'unprotected' | 'frozen' | 'crashed' | 'unhealthy'; readonly reason: string };
+  | ({ readonly name: 'unprotected' | 'frozen' | 'crashed' | 'unhealthy' } & Problem);
 
 /** Returns the most severe condition that applies, with its reason. Pure. */
 export function deriveProtection(state: GuestState, problems: Problems = {}): GuestProtection {
   const { crashed, unhealthy, replication } = problems;
   if (crashed !== undefined) return { name: 'crashed', reason: crashed };
-  if (state === 'frozen') return { name: 'frozen', reason: replication ?? 'the secondary does not respond' };
-  if (unhealthy !== undefined) return { name: 'unhealthy', reason: unhealthy };
-  if (state === 'solo') return { name: 'unprotected', reason: replication ?? 'no secondary is connected' };
+  if (state === 'frozen') return { name: 'frozen', reason: 'the secondary does not respond', ...replication };
+  if (unhealthy !== undefined) return { name: 'unhealthy', ...asProblem(unhealthy) };
+  if (state === 'solo') return { name: 'unprotected', reason: 'no secondary is connected', ...replication };
   return { name: state, reason: null };
 }
-
-/** The reason for `unhealthy` while a checkpoint makes progress, but takes seconds. */
-export const SLOW_LINK_REASON = "the sync link is too slow, and delays the guest's output by seconds";

@@ -40,7 +40,20 @@ test.each([
   [condition({ state: 'frozen', last_error: 'lost' }, { guest_problem: 'silent' }), 'frozen', 'lost'],
   [condition({ state: 'in-sync' }, { replica_problem: 'ENOSPC' }), 'unready', 'ENOSPC'],
 ])('condition %#', (found, name, reason) => {
-  expect(found).toEqual({ name, reason });
+  expect(found).toMatchObject({ name, reason });
+});
+
+test('a condition has the reason code of the problem that it reports, and of no other', () => {
+  const full = { code: 'no-space', node: 'n2' } as const;
+  const error = { last_error: 'why', last_error_cause: full };
+  const network = { reason: 'why', cause: { code: 'network-missing' } } as const;
+  expect(condition({ state: 'solo', ...error })?.cause).toEqual(full);
+  expect(condition({ disks_refuse: true, ...error }, { guest_problem: network })?.cause).toEqual(full);
+  expect(condition({ ack_wait_ms: 3_000, ...error })?.cause).toEqual({ code: 'slow-link' });
+  expect(condition(error, { guest_problem: network })?.cause).toEqual(network.cause);
+  expect(condition({ state: 'in-sync' }, { replica_problem: network })?.cause).toEqual(network.cause);
+  expect(condition({ state: 'solo', ...error }, { guest_problem: 'silent' })?.cause).toBeUndefined();
+  expect(condition({ state: 'syncing', ...error })?.cause).toBeUndefined();
 });
 
 test('the time is that of the loss or recovery of protection, and is unknown after a supervisor restart', () => {
