@@ -1,11 +1,11 @@
 import { attributeName } from '../../common/node-attributes.js';
 import { limits } from '../../common/limits.js';
+import { isReplicaNetworkProblem, parseCause } from '../../common/reason-code.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { READY_SCORE } from '../../fencing/promotion/score.js';
 import { promotionObstacle } from '../../pacemaker/obstacles.js';
 import { queryAttribute, queryAttributes, clusterStatus } from '../../pacemaker/tools.js';
 import { BANNED } from '../model/score-attribute.js';
-import { isNetworkReason } from '../network/decide-network.js';
 import { parseCondition } from '../model/condition.js';
 
 /** Whether disk I/O is stalled. An I/O error is a response, so it does not count. */
@@ -29,7 +29,9 @@ async function readyPeer(resource: string, me: string): Promise<string | undefin
     if (Number(score) >= READY_SCORE) return node;
     if (score !== BANNED) continue;
     const condition = parseCondition(await queryAttribute(attributeName('protection', resource), node));
-    if (condition?.name === 'unready' && isNetworkReason(condition.reason ?? '')) return node;
+    if (condition?.name !== 'unready') continue;
+    const cause = parseCause(await queryAttribute(attributeName('cause', resource), node));
+    if (isReplicaNetworkProblem({ reason: condition.reason ?? '', cause })) return node;
   }
   return undefined;
 }

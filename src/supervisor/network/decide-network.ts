@@ -1,5 +1,6 @@
 // Compares the guest's interfaces on the two nodes, and decides where the guest should run. Pure.
 import { limits } from '../../common/limits.js';
+import type { Problem } from '../../common/reason-code.js';
 import type { PortStatus } from '../../engine/messages.js';
 
 /**
@@ -46,22 +47,17 @@ function isLost({ state }: Link, peer: LinkState | undefined): boolean {
   return state === 'down' || rankOf(state) < rankOf(peer ?? state);
 }
 
-export const UNREACHABLE_REASON = 'the guest is unreachable';
-const WOULD_BE_UNREACHABLE = 'the guest would be unreachable';
-export const RECOVERING_REASON = 'must stay up for a while before the guest moves here';
-
-/** Why the guest is unreachable on this node, or why it should not move here. */
-export function networkProblem(links: readonly Link[], peer: PeerLinks, runsGuest: boolean): string | null {
+/** Why the guest is unreachable on this node, or why it should not move here. Release 0.4.0 matches a secondary's wording. */
+export function networkProblem(links: readonly Link[], peer: PeerLinks, runsGuest: boolean): Problem | null {
   const lost = links.find((link, at) => isLost(link, peer?.[at]));
-  const effect = runsGuest ? UNREACHABLE_REASON : WOULD_BE_UNREACHABLE;
-  if (lost) return `${effect} on ${lost.device}: ${lost.reason ?? lost.state}`;
-  const recovering = runsGuest ? undefined : links.find(({ state }) => state === 'recovering');
-  return recovering ? `the network of ${recovering.device} has returned, and ${RECOVERING_REASON}` : null;
-}
-
-/** Whether {@link networkProblem} has given a secondary this reason. */
-export function isNetworkReason(reason: string): boolean {
-  return reason.startsWith(WOULD_BE_UNREACHABLE) || reason.endsWith(RECOVERING_REASON);
+  if (lost) {
+    const reason = `the guest ${runsGuest ? 'is' : 'would be'} unreachable on ${lost.device}: ${lost.reason ?? lost.state}`;
+    return { reason, cause: { code: runsGuest ? 'guest-unreachable' : 'network-missing' } };
+  }
+  const recovering = links.find(({ state }) => state === 'recovering');
+  if (runsGuest || !recovering) return null;
+  const reason = `the network of ${recovering.device} has returned, and must stay up for a while before the guest moves here`;
+  return { reason, cause: { code: 'network-recovering' } };
 }
 
 /** Whether a switchover to this secondary could cost the guest a network. */

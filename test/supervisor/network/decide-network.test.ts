@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import type { ReasonCode } from '../../../src/common/reason-code.js';
 import {
   formatLinks,
   isSecondaryBetter,
@@ -87,19 +88,30 @@ test('the attribute survives a round trip, and an unknown word voids it', () => 
   expect(parseLinks('up,sideways')).toBeUndefined();
 });
 
-test.each<[own: string, peer: string | undefined, runsGuest: boolean, problem: RegExp | null]>([
-  ['up,down', undefined, true, /^the guest is unreachable on k1: why$/],
-  ['down', 'down', false, /^the guest would be unreachable on k0: why$/],
-  ['isolated', 'up', false, /would be unreachable/],
-  ['isolated', 'isolated', true, null],
-  ['partial:1', 'partial:1', false, null],
-  ['partial:2', 'partial:1', false, /would be unreachable/],
-  ['isolated', undefined, false, null],
-  ['recovering', 'up', true, null],
-  ['recovering', 'up', false, /has returned/],
-])('%s beside %s, with the guest: %s', (own, peer, runsGuest, problem) => {
-  const found = networkProblem(links(own), parseLinks(peer), runsGuest);
-  expect(found).toEqual(problem && expect.stringMatching(problem));
+test.each<[own: string, peer: string | undefined, runsGuest: boolean, code: ReasonCode | undefined]>([
+  ['up,down', undefined, true, 'guest-unreachable'],
+  ['down', 'down', false, 'network-missing'],
+  ['isolated', 'up', false, 'network-missing'],
+  ['isolated', 'isolated', true, undefined],
+  ['partial:1', 'partial:1', false, undefined],
+  ['partial:2', 'partial:1', false, 'network-missing'],
+  ['isolated', undefined, false, undefined],
+  ['recovering', 'up', true, undefined],
+  ['recovering', 'up', false, 'network-recovering'],
+])('%s beside %s, with the guest: %s', (own, peer, runsGuest, code) => {
+  expect(networkProblem(links(own), parseLinks(peer), runsGuest)?.cause?.code).toBe(code);
+});
+
+test('the reason names the interface and its fault', () => {
+  expect(networkProblem(links('up,down'), undefined, true)?.reason).toBe(
+    'the guest is unreachable on k1: why',
+  );
+});
+
+test('a secondary uses the words that a primary of release 0.4.0 matches before a disk failover', () => {
+  const reason = (own: string) => networkProblem(links(own), ['up'], false)?.reason;
+  expect(reason('down')).toMatch(/^the guest would be unreachable/);
+  expect(reason('recovering')).toMatch(/must stay up for a while before the guest moves here$/);
 });
 
 test('the hold time doubles with each fault, until the link has been steady', () => {

@@ -2,14 +2,13 @@ import { pino } from 'pino';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { EngineState, PortStatus } from '../../../src/engine/messages.js';
 import { promotionScores } from '../../../src/pacemaker/promotion-scores.js';
-import { queryAttribute, queryAttributes } from '../../../src/pacemaker/tools.js';
-import { diskFailoverTarget } from '../../../src/supervisor/health/hanging-disks.js';
+import { queryAttributes } from '../../../src/pacemaker/tools.js';
 import { NetworkWatch } from '../../../src/supervisor/network/network-watch.js';
 import { ClusterReader } from '../../../src/supervisor/cluster/cluster-reader.js';
 import { SCHEDULE } from '../../../src/supervisor/model/schedule.js';
 import { Store } from '../../../src/supervisor/model/store.js';
 
-vi.mock('../../../src/pacemaker/tools.js', () => ({ queryAttribute: vi.fn(), queryAttributes: vi.fn() }));
+vi.mock('../../../src/pacemaker/tools.js', () => ({ queryAttributes: vi.fn() }));
 vi.mock('../../../src/pacemaker/promotion-scores.js', () => ({ promotionScores: vi.fn() }));
 vi.mock('../../../src/common/clock.js', () => ({ monotonic: () => Date.now() }));
 
@@ -112,23 +111,6 @@ test('a secondary refuses a move only while it hears the primary', async () => {
   expect(await tick('down', { state: 'in-sync' })).toBe('refuse');
   expect(await tick('down', { state: 'in-sync', silent: true })).toBe('none');
   expect(await tick('down', { state: 'handed-over' })).toBe('none');
-});
-
-test('a secondary that refuses moves is still a target when the disks hang', async () => {
-  cluster('down', ['10000', '-INFINITY']);
-  const target = (reason: string) => {
-    vi.mocked(queryAttribute).mockResolvedValue(`unready: ${reason}`);
-    const engine = {
-      state: 'protected',
-      disks_wait_ms: 60_000,
-      disks_refuse: false,
-      disks_unreadable: false,
-    } as const;
-    return diskFailoverTarget({ resource: 'vm1', node: 'n1' }, engine);
-  };
-  await tick('down', { state: 'in-sync' });
-  expect(await target(watch.problem({ state: 'in-sync' }) ?? '')).toBe('n2');
-  expect(await target('failed to write state.json')).toBeUndefined();
 });
 
 test('only a primary announces the guest after a change of a port', async () => {

@@ -1,0 +1,37 @@
+import { expect, test, vi } from 'vitest';
+import { queryAttribute, queryAttributes } from '../../../src/pacemaker/tools.js';
+import { diskFailoverTarget } from '../../../src/supervisor/health/hanging-disks.js';
+
+vi.mock('../../../src/pacemaker/tools.js', () => ({ queryAttribute: vi.fn(), queryAttributes: vi.fn() }));
+
+const HUNG = {
+  state: 'protected',
+  disks_wait_ms: 60_000,
+  disks_refuse: false,
+  disks_unreadable: false,
+} as const;
+
+test.each<[protection: string | undefined, cause: string | undefined, target: string | undefined]>([
+  ['unready: reworded', 'network-missing', 'n2'],
+  ['unready: reworded', 'network-recovering', 'n2'],
+  ['unready: reworded', 'no-space', undefined],
+  ['unready: reworded', 'moon-phase', undefined],
+  ['unready: failed to write state.json', undefined, undefined],
+  [undefined, 'network-missing', undefined],
+  // Release 0.4.0 publishes no reason code.
+  ['unready: the guest would be unreachable on k0: down', undefined, 'n2'],
+  [
+    'unready: the network of k0 has returned, and must stay up for a while before the guest moves here',
+    undefined,
+    'n2',
+  ],
+])(
+  'a secondary that refuses moves with "%s" and the code %s gives the target %s',
+  async (protection, cause, target) => {
+    vi.mocked(queryAttributes).mockResolvedValue(new Map(Object.entries({ n1: '10000', n2: '-INFINITY' })));
+    vi.mocked(queryAttribute).mockImplementation((name) =>
+      Promise.resolve(name === 'kemari-cause-vm1' ? cause : protection),
+    );
+    expect(await diskFailoverTarget({ resource: 'vm1', node: 'n1' }, HUNG)).toBe(target);
+  },
+);
