@@ -17,3 +17,9 @@ export interface SupervisorParts {
   readonly attributes: OwnAttributes;
   readonly log: Logger;
 }
+
+/** The parts that a query of the cluster needs. */
+export type ReadingParts = {
+  readonly launch: Pick<Launch, 'resource' | 'node'>;
+  readonly cluster: ClusterReader;
+};

@@ -1,12 +1,11 @@
-import { attributeName } from '../../common/node-attributes.js';
 import { limits } from '../../common/limits.js';
 import { isReplicaNetworkProblem, parseCause } from '../../common/reason-code.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { READY_SCORE } from '../../fencing/promotion/score.js';
 import { promotionObstacle } from '../../pacemaker/obstacles.js';
-import { queryAttribute, queryAttributes, clusterStatus } from '../../pacemaker/tools.js';
 import { BANNED } from '../model/score-attribute.js';
 import { parseCondition } from '../model/condition.js';
+import type { ReadingParts } from '../cluster/parts.js';
 
 /** Whether disk I/O is stalled. An I/O error is a response, so it does not count. */
 export function disksHang({
@@ -23,14 +22,14 @@ export function readAwaitsFailover(engine: Pick<EngineStatus, 'state' | 'disks_u
 }
 
 /** A replica that refuses moves because of its network lifts that ban for a failover. It reports any other problem first. */
-async function readyPeer(resource: string, me: string): Promise<string | undefined> {
-  for (const [node, score] of await queryAttributes(attributeName('score', resource))) {
-    if (node === me) continue;
+async function readyPeer({ launch, cluster }: ReadingParts): Promise<string | undefined> {
+  for (const [node, score] of await cluster.attribute('score')) {
+    if (node === launch.node) continue;
     if (Number(score) >= READY_SCORE) return node;
     if (score !== BANNED) continue;
-    const condition = parseCondition(await queryAttribute(attributeName('protection', resource), node));
+    const condition = parseCondition((await cluster.attribute('protection')).get(node));
     if (condition?.name !== 'unready') continue;
-    const cause = parseCause(await queryAttribute(attributeName('cause', resource), node));
+    const cause = parseCause((await cluster.attribute('cause')).get(node));
     if (isReplicaNetworkProblem({ reason: condition.reason ?? '', cause })) return node;
   }
   return undefined;
@@ -42,7 +41,7 @@ async function readyPeer(resource: string, me: string): Promise<string | undefin
  * the storage, and the guest waits.
  */
 export async function diskFailoverTarget(
-  { resource, node }: { readonly resource: string; readonly node: string },
+  parts: ReadingParts,
   engine: Pick<EngineStatus, 'state' | 'disks_wait_ms' | 'disks_refuse' | 'disks_unreadable'>,
 ): Promise<string | undefined> {
   const { state, disks_wait_ms, disks_refuse } = engine;
@@ -50,8 +49,8 @@ export async function diskFailoverTarget(
   if (state !== 'protected' && state !== 'frozen') return undefined;
   const isStuck = disks_wait_ms >= (disks_refuse ? limits.disk_errors_ms : limits.guest_disks_ms);
   if (!isStuck && !readAwaitsFailover(engine)) return undefined;
-  const target = await readyPeer(resource, node);
+  const target = await readyPeer(parts);
   if (isStuck || target === undefined) return target;
   // A guest survives a read error, so it must not end unless its replica takes over.
-  return promotionObstacle(await clusterStatus(), resource, target) ? undefined : target;
+  return promotionObstacle(await parts.cluster.status(0), parts.launch.resource, target) ? undefined : target;
 }

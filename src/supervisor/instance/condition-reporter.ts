@@ -1,5 +1,6 @@
 import { monotonic, wallClock } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
+import { formatCause } from '../../common/reason-code.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { readSpec } from '../../state/launch.js';
 import { AgentWatch, pingAgent } from '../health/agent-watch.js';
@@ -55,6 +56,8 @@ export class ConditionReporter {
     const guest_problem = network_problem ?? health.view(engine).sick ?? this.#agent?.problem;
     const replica_problem = this.#parts.stateStore.failure?.message ?? replica.problem ?? network_problem;
     this.#history.see(conditionOf({ engine, guest_problem, replica_problem }), wallClock());
+    // The reason code goes first, because a reader queries it after the protection attribute.
+    this.#parts.store.update({ cause: formatCause(this.condition?.cause) });
     const { current } = this.#history;
     const text = current && formatCondition({ ...current, since_ms: null });
     if (text !== undefined && text !== this.#logged) {

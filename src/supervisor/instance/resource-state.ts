@@ -17,8 +17,8 @@ import { EarlyResume } from './early-resume.js';
 import type { SupervisorParts } from '../cluster/parts.js';
 import { limits } from '../../common/limits.js';
 import { currentStores } from '../../fencing/promotion/device-stores.js';
-import { FrozenSince, type Phase } from '../model/status-attribute.js';
-import type { Model } from '../model/model.js';
+import type { Phase } from '../model/status-attribute.js';
+import { frozenSince, type Model } from '../model/model.js';
 
 /**
  * Observes the instance for the model. Changes run on the queue, except that an engine failure
@@ -36,7 +36,6 @@ export class ResourceState {
   /** Serializes the steps that a demote waits for while it occupies the main queue. */
   readonly duringDemotion = new SerialQueue();
   readonly #parts: SupervisorParts;
-  readonly #frozen = new FrozenSince();
   #isMarkedEmpty: boolean | undefined;
 
   constructor(parts: SupervisorParts) {
@@ -174,7 +173,7 @@ export class ResourceState {
       offeredScore(this.#parts.attributes.wanted('score')) !== null,
     );
     await this.local.record();
-    const failoverNode = await diskFailoverTarget(this.#parts.launch, engine);
+    const failoverNode = await diskFailoverTarget(this.#parts, engine);
     if (failoverNode === undefined) return;
     // The cluster tools take time. The guest may have received the error or lost its replica since.
     if (!engine.disks_unreadable || readAwaitsFailover(await this.local.observe(session)))
@@ -207,7 +206,6 @@ export class ResourceState {
     const { launch, store, stateStore } = this.#parts;
     const [{ durable }, { phase = this.#phase }] = [stateStore, change];
     const engine = phase === 'running' ? this.local.seen : undefined;
-    if (engine) this.#frozen.see(engine.state, wallClock());
     const { observation: before, sole_copy_at = -Infinity } = store.model;
     // A flapping link must not postpone the check of the constraints again and again.
     const isRecent = monotonic() - sole_copy_at <= 2 * limits.cib_settings_first_ms;
@@ -219,7 +217,7 @@ export class ResourceState {
       ...{ peer_disks: this.bootWatch.peers, boot: this.bootWatch.evidence },
       ...{ host_trouble: this.replica.problem !== undefined, readiness: this.replica.readiness },
       ...{ network: engine ? this.network.stance(engine) : 'none', links: this.network.attribute },
-      frozen_since: this.#frozen.since,
+      frozen_since: frozenSince(before, engine?.state, wallClock()),
       may_run: phase === 'lost' && this.earlyResume.isPending && !this.cleanup.areGone,
       is_cib_held: phase === 'running' && store.isCibHeld,
     };

@@ -4,7 +4,7 @@ import { isComplete } from '../../fencing/decide.js';
 import { decideScore } from '../../fencing/promotion/score.js';
 import { formatNodeState } from '../../state/attribute.js';
 import { formatCondition } from './condition.js';
-import { isCibHeld, type Model, type Observation } from './model.js';
+import { isActive, isCibHeld, type Model, type Observation } from './model.js';
 import { BANNED, offeredScore, scoreAttributeValue } from './score-attribute.js';
 import { statusAttributeValue } from './status-attribute.js';
 
@@ -21,6 +21,7 @@ export function desiredAttributes(model: Model, score: string | null, now: numbe
   const isHeld = isCibHeld(model, now);
   const protection = model.operations.includes('stop') ? null : condition && formatCondition(condition);
   const reports = {
+    cause: isActive(model) ? model.cause : model.cause && null,
     protection: isHeld ? undefined : protection,
     ...{ last_failure, replaced, witness, advice, candidate, forced_boot, settings },
   };

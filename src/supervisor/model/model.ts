@@ -1,7 +1,7 @@
 // What the supervisor knows about its instance. `desired.ts` derives the node attributes from it, and `schedule.ts` the
 // cluster queries. Times that end in `_at` or `_until` are monotonic.
 import type { AgentError } from '../../common/error.js';
-import type { EngineStatus } from '../../engine/messages.js';
+import type { EngineState, EngineStatus } from '../../engine/messages.js';
 import type { ScoreEvidence } from '../../fencing/promotion/score.js';
 import type { DatedCondition } from './condition.js';
 import type { TopScoreNeed } from './score-attribute.js';
@@ -42,6 +42,7 @@ export interface Model {
 
   // Reports to the peers and the operator. Null deletes the attribute.
   readonly condition?: DatedCondition | null;
+  readonly cause?: string | null;
   readonly last_failure?: string | null;
   readonly replaced?: string | null;
   readonly witness?: string | null;
@@ -93,4 +94,14 @@ export function isActive({ phase, operations }: Model): boolean {
  */
 export function isCibHeld(model: Model, now: number): boolean {
   return now < model.cib_held_until && isActive(model) && !model.operations.includes('demote');
+}
+
+/** When the output was suspended. The time is unknown if the engine was already frozen at the first observation. */
+export function frozenSince(
+  before: Observation | undefined,
+  state: EngineState | undefined,
+  now: number,
+): number | undefined {
+  if (state !== 'frozen' || !before) return undefined;
+  return before.engine?.state === 'frozen' ? before.frozen_since : now;
 }

@@ -33,22 +33,6 @@ export interface StatusEvidence {
   readonly frozen_since?: number | undefined;
 }
 
-/** Tracks when the engine became frozen. The time is unknown if it was already frozen at the first observation. */
-export class FrozenSince {
-  #state: EngineState | undefined;
-  #since: number | undefined;
-
-  see(state: EngineState, now: number): void {
-    if (state !== 'frozen') this.#since = undefined;
-    else if (this.#state !== undefined && this.#state !== 'frozen') this.#since = now;
-    this.#state = state;
-  }
-
-  get since(): number | undefined {
-    return this.#since;
-  }
-}
-
 /** Sync progress is rounded down to this step, because each change writes to the CIB. */
 const PERCENT_STEP = 10;
 /** A smaller guest clock lag is not shown. */

@@ -1,5 +1,6 @@
 import { monotonic } from '../../common/clock.js';
 import { limits } from '../../common/limits.js';
+import type { Problem } from '../../common/reason-code.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { READY_SCORE, YIELDING_SCORE, type NetworkStance } from '../../fencing/promotion/score.js';
 import { promotionScores } from '../../pacemaker/promotion-scores.js';
@@ -15,12 +16,10 @@ import {
   type PeerLinks,
 } from './decide-network.js';
 import { LinkHistory } from './link-history.js';
-import type { SupervisorParts } from '../cluster/parts.js';
+import type { ReadingParts, SupervisorParts } from '../cluster/parts.js';
 
 type Engine = Pick<EngineStatus, 'state' | 'ports' | 'peer'>;
-type Parts = Pick<SupervisorParts, 'store' | 'cluster' | 'log'> & {
-  readonly launch: Pick<SupervisorParts['launch'], 'resource' | 'node'>;
-};
+type Parts = ReadingParts & Pick<SupervisorParts, 'store' | 'log'>;
 type Request = Exclude<NetworkStance, 'refuse'>;
 
 /**
@@ -48,7 +47,7 @@ export class NetworkWatch {
     return this.#links.length === 0 ? undefined : formatLinks(this.#links);
   }
 
-  problem({ state }: Pick<Engine, 'state'>): string | null {
+  problem({ state }: Pick<Engine, 'state'>): Problem | null {
     return networkProblem(this.#links, this.#peer, runsGuest(state));
   }
 

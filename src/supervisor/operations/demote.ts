@@ -134,7 +134,7 @@ export class Demoter {
     });
     const check = async (): Promise<string | undefined> => {
       const seen = await this.#state.local.observe(session);
-      return await diskFailoverTarget(this.#parts.launch, seen);
+      return await diskFailoverTarget(this.#parts, seen);
     };
     const hangs = async (): Promise<string | undefined> => {
       for (;;) {

@@ -1,19 +1,13 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { Logger } from 'pino';
 import { AgentError } from '../../common/error.js';
 import type { LogLevel } from '../../common/log-level.js';
-import type { ResourcePaths } from '../../common/paths.js';
 import type { Tuning } from '../../common/tuning.js';
 import type { EngineSpec } from '../../config/engine-spec.js';
 import { EngineRefusal, withEngine, type EngineClient } from '../../engine/client.js';
 import { readSpec, saveLaunch, saveSpec, type Launch } from '../../state/launch.js';
+import type { SupervisorParts } from '../cluster/parts.js';
 
-export interface LiveEngineParts {
-  readonly paths: ResourcePaths;
-  readonly launch: Launch;
-  readonly log: Logger;
-}
-
+export type LiveEngineParts = Pick<SupervisorParts, 'paths' | 'launch' | 'log'>;
 export type LinkSpec = Pick<EngineSpec, 'listen' | 'peers' | 'transport' | 'rdma'>;
 
 /** The reason for rejecting a change that a process of an earlier release cannot apply. */

@@ -1,8 +1,9 @@
 import { expect, test, vi } from 'vitest';
-import { queryAttribute, queryAttributes } from '../../../src/pacemaker/tools.js';
+import { queryAttributes } from '../../../src/pacemaker/tools.js';
 import { diskFailoverTarget } from '../../../src/supervisor/health/hanging-disks.js';
+import { ClusterReader } from '../../../src/supervisor/cluster/cluster-reader.js';
 
-vi.mock('../../../src/pacemaker/tools.js', () => ({ queryAttribute: vi.fn(), queryAttributes: vi.fn() }));
+vi.mock('../../../src/pacemaker/tools.js', () => ({ queryAttributes: vi.fn() }));
 
 const HUNG = {
   state: 'protected',
@@ -28,10 +29,16 @@ test.each<[protection: string | undefined, cause: string | undefined, target: st
 ])(
   'a secondary that refuses moves with "%s" and the code %s gives the target %s',
   async (protection, cause, target) => {
-    vi.mocked(queryAttributes).mockResolvedValue(new Map(Object.entries({ n1: '10000', n2: '-INFINITY' })));
-    vi.mocked(queryAttribute).mockImplementation((name) =>
-      Promise.resolve(name === 'kemari-cause-vm1' ? cause : protection),
-    );
-    expect(await diskFailoverTarget({ resource: 'vm1', node: 'n1' }, HUNG)).toBe(target);
+    const values = {
+      'master-vm1': '-INFINITY',
+      'kemari-cause-vm1': cause,
+      'kemari-protection-vm1': protection,
+    };
+    vi.mocked(queryAttributes).mockImplementation((name) => {
+      const value = values[name as keyof typeof values];
+      return Promise.resolve(new Map(value === undefined ? [] : [['n2', value]]));
+    });
+    const parts = { launch: { resource: 'vm1', node: 'n1' }, cluster: new ClusterReader('vm1') };
+    expect(await diskFailoverTarget(parts, HUNG)).toBe(target);
   },
 );

@@ -71,7 +71,13 @@ test('a hold leaves every attribute alone that would reach the CIB', () => {
 });
 
 test('a stop deletes the attributes of the instance, but leaves the witness report until the engine has ended', () => {
-  const stopping = { phase: 'stopping', operations: ['stop'], replaced: 'vda', witness: '{}' } as const;
+  const stopping = {
+    phase: 'stopping',
+    operations: ['stop'],
+    replaced: 'vda',
+    cause: 'no-space',
+    witness: '{}',
+  } as const;
   const values = desiredAttributes(model('protected', stopping, { links: 'up' }), '10000', 1);
   const remaining = Object.entries(NODE_ATTRIBUTES).filter(
     ([key, { lifetime }]) => lifetime === 'instance' && values[key as 'score'] !== null,

@@ -1,9 +1,6 @@
 import { expect, test } from 'vitest';
-import {
-  statusAttributeValue,
-  FrozenSince,
-  type StatusEvidence,
-} from '../../../src/supervisor/model/status-attribute.js';
+import { statusAttributeValue, type StatusEvidence } from '../../../src/supervisor/model/status-attribute.js';
+import { frozenSince, type Observation } from '../../../src/supervisor/model/model.js';
 
 type State = NonNullable<StatusEvidence['engine']>['state'];
 
@@ -57,22 +54,19 @@ test('shows an outdated replica, a failed engine and clock lag', () => {
 
 test('a frozen guest shows a constant timestamp', () => {
   const since = Date.parse('2026-01-02T03:04:05.678Z');
-  const clock = new FrozenSince();
-  clock.see('protected', since - 1000);
-  clock.see('frozen', since);
-  clock.see('frozen', since + 60_000);
-  expect(shown('frozen', { frozen_since: clock.since })).toBe('frozen since 2026-01-02 03:04:05Z');
+  expect(shown('frozen', { frozen_since: since })).toBe('frozen since 2026-01-02 03:04:05Z');
   const engine = { state: 'frozen', sync_progress: null, guest_lag_ms: 9000, paused_for: 'freeze' } as const;
-  expect(shown('frozen', { engine, frozen_since: clock.since })).toBe(
-    'frozen since 2026-01-02 03:04:05Z, paused',
-  );
-  clock.see('protected', since + 70_000);
-  expect(clock.since).toBeUndefined();
+  expect(shown('frozen', { engine, frozen_since: since })).toBe('frozen since 2026-01-02 03:04:05Z, paused');
 });
 
-test('the timestamp is unknown if the guest was already frozen', () => {
-  const clock = new FrozenSince();
-  clock.see('frozen', 5000);
-  clock.see('frozen', 6000);
-  expect(clock.since).toBeUndefined();
+test.for([
+  ['protected', undefined, 'frozen', 9],
+  ['frozen', 5, 'frozen', 5],
+  ['frozen', 5, 'protected', undefined],
+  ['frozen', undefined, 'frozen', undefined],
+  [undefined, undefined, 'frozen', undefined],
+] as const)('from %s since %s to %s, the timestamp is %s', ([before, frozen_since, state, expected]) => {
+  expect(frozenSince(before && ({ engine: { state: before }, frozen_since } as Observation), state, 9)).toBe(
+    expected,
+  );
 });
