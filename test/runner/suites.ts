@@ -252,7 +252,7 @@ export const LONG_SUITES: readonly Suite[] = [
     name: 'agent',
     description:
       'The agent against a mock cluster: start, stop, switchover, health checks, reload, validation, commands',
-    packages: [...CLUSTER, 'e2fsprogs'],
+    packages: [...CLUSTER, 'e2fsprogs', 'ovmf'],
     vitest: [
       ...agentTests('actions', 'start', 'concurrency', 'choose-endpoints', 'disks', 'log-disk', 'names'),
       ...agentTests('actions', 'reload-agent', 'missed-reload', 'validate-all', 'validate-host'),
