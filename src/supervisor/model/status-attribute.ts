@@ -1,10 +1,4 @@
-import {
-  guestStates,
-  isPausedForPeer,
-  type EngineState,
-  type EngineStatus,
-  type GuestState,
-} from '../../engine/messages.js';
+import { guestStates, isPausedForPeer, type EngineStatus, type GuestState } from '../../engine/messages.js';
 import type { ReplicationState } from '../../state/durable-state.js';
 
 /**
