@@ -55,6 +55,8 @@ configure() {
 	install -m 644 "$here/interfaces" "$root/etc/network/"
 	install -D -m 644 "$here/grub.cfg" "$root/boot/grub/grub.cfg"
 	mkdir -p "$root/boot/efi"
+	# Under TCG on a busy machine, udev can take longer than the default of 90 s. The boot would end in emergency mode.
+	echo DefaultDeviceTimeoutSec=10min >>"$root/etc/systemd/system.conf"
 	rm -f "$root"/etc/systemd/system/timers.target.wants/*
 	printf '%s\n' virtio_pci virtio_blk ext4 >>"$root/etc/initramfs-tools/modules"
 	in_guest depmod "$version"
