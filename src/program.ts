@@ -12,6 +12,8 @@ import type { Environment } from './common/paths.js';
 export interface Program extends MonitorHandlers {
   /** Runs a command, reports any error, and returns the exit code. */
   run(argv: readonly string[], env: Environment): Promise<number>;
+  /** Loads the actions that a failover waits for. The build calls this before it creates the code cache. */
+  loadFailoverActions(): Promise<unknown>;
 }
 
 /** Only operator commands and help load the argument parser. */
@@ -36,6 +38,7 @@ function commandOf(argv: readonly string[]): Command | undefined {
 
 export const program: Program = {
   run: (argv, env) => reportErrors(() => run(argv, env), commandOf(argv)),
+  loadFailoverActions: () => Promise.all([import('./actions/start.js'), import('./actions/promote.js')]),
   monitorFallback: (env, why) =>
     reportErrors(async () => (await import('./actions/monitor/fallback.js')).monitorFallback(env, why)),
   isStartDeferred: async (env) => (await import('./actions/deferred-start.js')).isStartDeferred(env),

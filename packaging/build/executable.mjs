@@ -1,6 +1,7 @@
 // Builds a single executable: a stripped copy of the running Node.js with the bundles and their V8 code cache.
 import { execFile } from 'node:child_process';
 import { chmod, copyFile, readFile, rm, writeFile } from 'node:fs/promises';
+import { createRequire } from 'node:module';
 import { promisify } from 'node:util';
 import { Script } from 'node:vm';
 import { inject } from 'postject';
@@ -26,7 +27,12 @@ async function precompile() {
   // The loader decodes the program as Latin-1.
   if (!/^[\0-\x7f]*$/.test(source)) throw new Error(`${filename} has a character that is not ASCII`);
   const program = `(function (exports, require, module, __filename, __dirname) {${source}\n})`;
-  const cachedData = new Script(program, { filename }).createCachedData();
+  const script = new Script(program, { filename });
+  // V8 compiles a function at its first call, so the cache has only the functions that have run.
+  const module = { exports: {} };
+  script.runInThisContext()(module.exports, createRequire(process.execPath), module);
+  await module.exports.program.loadFailoverActions();
+  const cachedData = script.createCachedData();
   if (new Script(program, { filename, cachedData }).cachedDataRejected !== false) {
     throw new Error(`V8 rejected the code cache of ${filename}`);
   }

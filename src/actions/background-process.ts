@@ -1,22 +1,24 @@
 // Runs an internal command that outlives its action. A PID file lets later actions find the process.
-import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { execa } from 'execa';
-import * as v from 'valibot';
 import type { Environment } from '../common/paths.js';
-import { identify, isAlive, type ProcessIdentity } from '../common/process-identity.js';
+import { identify } from '../common/process-identity.js';
 import { selfCommand } from '../common/self-command.js';
 
-const pidFileContents = v.pipe(
-  v.string(),
-  v.parseJson(),
-  v.object({ pid: v.number(), start_time: v.number() }),
-);
-
-/** @throws if the PID file cannot be written; the process is then killed */
-export async function spawnBackground(command: string, pidFile: string, env: Environment): Promise<void> {
+/**
+ * @param delay_ms a shell waits this long before it becomes the command, so that the process uses no CPU meanwhile
+ * @throws if the PID file cannot be written; the process is then killed
+ */
+export async function spawnBackground(
+  command: string,
+  pidFile: string,
+  env: Environment,
+  delay_ms = 0,
+): Promise<void> {
   await mkdir(dirname(pidFile), { recursive: true, mode: 0o700 });
-  const [program, ...self] = selfCommand();
+  const delayed = ['/bin/sh', '-c', `sleep ${delay_ms / 1000}; exec "$@"`, 'sh', ...selfCommand()] as const;
+  const [program, ...self] = delay_ms > 0 ? delayed : selfCommand();
   // Use a new session and no inherited pipes. Otherwise Pacemaker would wait for the child.
   const child = execa(program, [...self, command], {
     env,
@@ -33,10 +35,4 @@ export async function spawnBackground(command: string, pidFile: string, env: Env
     child.kill('SIGKILL');
     throw error;
   }
-}
-
-/** Returns the process of the PID file in a list, or an empty list if it has exited. */
-export async function findBackground(pidFile: string): Promise<readonly ProcessIdentity[]> {
-  const found = v.safeParse(pidFileContents, await readFile(pidFile, 'utf8').catch(() => ''));
-  return found.success && isAlive(found.output) ? [found.output] : [];
 }

@@ -4,42 +4,12 @@
 // instance as stopped, and Pacemaker repeats the start. Only a successful process removes its PID file.
 import { existsSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { attributeName } from '../common/node-attributes.js';
 import { monotonic } from '../common/clock.js';
 import { AgentError } from '../common/error.js';
-import { limits } from '../common/limits.js';
 import type { Environment, ResourcePaths } from '../common/paths.js';
 import { awaitExit, killAndWait } from '../common/process-identity.js';
-import type { Element } from '../common/xml.js';
-import { isRunByPacemaker, metaAttribute } from '../pacemaker/environment.js';
-import { nodeAwaitingPromotion } from '../pacemaker/pending-failover.js';
-import { queryAttributes } from '../pacemaker/tools.js';
-import { parseNodeState } from '../state/attribute.js';
-import { findBackground, spawnBackground } from './background-process.js';
+import { findBackground } from './background-record.js';
 import { contextOf } from './context.js';
-
-/** Defers the start if a failover waits for it. @returns false if the caller must start the instance */
-export async function deferStart(paths: ResourcePaths, env: Environment, cib: Element): Promise<boolean> {
-  const me = metaAttribute(env, 'on_node') ?? '';
-  if (!isRunByPacemaker(env) || nodeAwaitingPromotion(cib, paths.resource, me) === undefined) return false;
-  return await spawnBackground('finish-start', paths.deferred_start, env).then(
-    () => true,
-    () => false,
-  );
-}
-
-/** Waits a limited time for the promotion. A starting instance changes node attributes, which would abort the transition. */
-export async function awaitPromotion({ resource }: ResourcePaths, env: Environment): Promise<void> {
-  const deadline = monotonic() + limits.deferred_start_ms;
-  // With a witness, an aborted transition would make the promotions of other VMs wait for the fencing.
-  if (env['OCF_RESKEY_witness']) await sleep(limits.cib_hold_promotion_ms);
-  while (monotonic() < deadline) {
-    await sleep(limits.deferred_start_poll_ms);
-    const states = await queryAttributes(attributeName('node_state', resource));
-    if (![...states.values()].some((text) => parseNodeState(text)?.role === 'replica')) return;
-  }
-}
 
 export async function isStartDeferred(env: Environment): Promise<boolean> {
   return (await findBackground(contextOf(env).paths.deferred_start)).length > 0;

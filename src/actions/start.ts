@@ -1,18 +1,15 @@
-// A failover to another node can wait for this action, so it loads `launch-instance.ts` only if it does not defer the start.
+// A failover to another node can wait for this action, so it loads only what a deferred start needs.
 import { rm } from 'node:fs/promises';
 import { monotonic } from '../common/clock.js';
 import { actionBudget } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { bounded } from '../common/bounded.js';
 import { AgentError, messageOf } from '../common/error.js';
-import { type Environment, type ResourcePaths } from '../common/paths.js';
-import { readProcessRecord } from '../state/process-record.js';
-import { killAll } from '../supervisor/process/kill-all.js';
-import { isEngineAlive, orphanReason, findOrphans } from './orphans.js';
-import { ensureSupervisor } from '../supervisor/client/await-supervisor.js';
+import type { Environment } from '../common/paths.js';
 import { cibIfAvailable, requireClusterNode } from './cluster-checks.js';
 import { contextOf, wasStarted } from './context.js';
-import { awaitPromotion, deferStart, settleDeferredStart } from './deferred-start.js';
+import { settleDeferredStart } from './deferred-start.js';
+import { awaitPromotion, deferStart } from './start-deferral.js';
 import { clearStartFailure, recordStartFailure } from './start-failure.js';
 import { awaitPublisher } from './offline/background-publisher.js';
 
@@ -32,7 +29,7 @@ export async function start(env: Environment): Promise<number> {
 export async function finishStart(env: Environment): Promise<number> {
   const { paths } = contextOf(env);
   try {
-    await awaitPromotion(paths, env);
+    await awaitPromotion(paths);
     const code = await bounded('the deferred start', startInstance(env, 'background'), actionBudget(env));
     if (code === exitCode.ok) await rm(paths.deferred_start, { force: true });
     return code;
@@ -49,42 +46,16 @@ async function startInstance(env: Environment, caller: 'action' | 'background'):
   const mayDefer = caller === 'action' && !(await settleDeferredStart(paths, deadline));
   await awaitPublisher(paths, env);
 
-  if (wasStarted(paths)) {
-    if (await runsAlready(paths, env, deadline)) return exitCode.ok;
-  } else {
-    // Do not start a second engine next to one whose run directory was deleted.
-    const orphans = await findOrphans(paths);
-    if (orphans.length > 0) throw new AgentError('engine-failed', orphanReason(paths, orphans));
-  }
+  const existing = () => import('./existing-instance.js');
+  const hasRunDir = wasStarted(paths);
+  if (hasRunDir && (await (await existing()).runsAlready(paths, env, deadline))) return exitCode.ok;
 
   // A remote node has no domain XML either, and that error would mislead.
   const cib = await cibIfAvailable(env, deadline);
   if (cib) requireClusterNode(cib, env);
   if (cib && mayDefer && (await deferStart(paths, env, cib))) return exitCode.ok;
+  if (!hasRunDir) await (await existing()).refuseOrphans(paths);
   return await (await import('./launch-instance.js')).launchInstance(env, cib, deadline);
-}
-
-/**
- * @returns false after cleaning up an earlier instance that no longer runs
- * @throws AgentError the instance is stopping, or runs without a supervisor; only `stop` may terminate it
- */
-async function runsAlready(paths: ResourcePaths, env: Environment, deadline: number): Promise<boolean> {
-  let status;
-  try {
-    status = await ensureSupervisor(paths, env, deadline - monotonic());
-  } catch (error) {
-    if (await isEngineAlive(paths, await readProcessRecord(paths)))
-      throw new AgentError(
-        'engine-failed',
-        `${paths.resource} is running, but its supervisor failed to restart: see ${paths.log} (${messageOf(error)})`,
-        { cause: error },
-      );
-  }
-  if (status?.phase === 'running' && status.monitor.code !== exitCode.not_running) return true;
-  if (status?.phase === 'stopping')
-    throw new AgentError('refused', `${paths.resource} is being stopped: start it when that is done`);
-  await killAll(paths, undefined);
-  return false;
 }
 
 function requireRoot(): void {

@@ -242,8 +242,11 @@ export function attributeAt(element: Element, path: string, name: string): strin
 
 /** Every element called `name`, below `element` at any depth, in the document's order. */
 export function descendants(element: Element, name: string): Element[] {
-  return element.children.flatMap((child) => [
-    ...(child.name === name ? [child] : []),
-    ...descendants(child, name),
-  ]);
+  const found: Element[] = [];
+  const visit = (child: Element): void => {
+    if (child.name === name) found.push(child);
+    child.children.forEach(visit);
+  };
+  element.children.forEach(visit);
+  return found;
 }

@@ -1,6 +1,6 @@
 // Reads and publishes the nodes' persistent states for the disk commands.
 import { attributeName } from '../common/node-attributes.js';
-import { findBackground } from '../actions/background-process.js';
+import { findBackground } from '../actions/background-record.js';
 import { wasStarted } from '../actions/context.js';
 import { publishStoppedState } from '../actions/offline/publish-state.js';
 import { findOrphans } from '../actions/orphans.js';

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
-import { findBackground } from '../../src/actions/background-process.js';
+import { findBackground } from '../../src/actions/background-record.js';
 import { cancelDeferredStart } from '../../src/actions/deferred-start.js';
 import { isAlive } from '../../src/common/process-identity.js';
 import { eventually } from '../fixtures/eventually.js';

@@ -3,7 +3,8 @@ import { limits } from '../../common/limits.js';
 import { runRoot, type Environment, type ResourcePaths } from '../../common/paths.js';
 import { awaitExit } from '../../common/process-identity.js';
 import { actionBudget } from '../../pacemaker/environment.js';
-import { findBackground, spawnBackground } from '../background-process.js';
+import { spawnBackground } from '../background-process.js';
+import { findBackground } from '../background-record.js';
 import { contextOf } from '../context.js';
 
 /** The publisher's PID file. A stopped resource has no run directory, and no resource name starts with a dot. */

@@ -17,7 +17,8 @@ import { hasCandidate } from '../../state/durable-transition.js';
 import { readForcedBoot } from '../../state/forced-boot.js';
 import { candidateAttribute, forcedBootAttribute } from '../../supervisor/boot/attributes.js';
 import { lacksDigests, needsDigests } from '../../supervisor/boot/decide-first-start.js';
-import { findBackground, spawnBackground } from '../background-process.js';
+import { spawnBackground } from '../background-process.js';
+import { findBackground } from '../background-record.js';
 import { contextOf, wasStarted } from '../context.js';
 import { nodeOf } from '../node.js';
 
