@@ -8,19 +8,17 @@ import { isRemoteNode, isUnfenced, isYes } from '../pacemaker/cib.js';
 import { viewCluster } from '../pacemaker/cluster-view.js';
 import { isRunByPacemaker, metaAttribute, resourceName } from '../pacemaker/environment.js';
 import { makePromotableCommand, vmResources } from '../pacemaker/resources.js';
-import { cib, requireAttributeQueries } from '../pacemaker/tools.js';
+import { cib } from '../pacemaker/tools.js';
 import { fencingProblem, nonPowerFenceAgent } from '../pacemaker/power-fencing.js';
 import { retryUntil } from './retry.js';
 
 /**
  * Returns undefined if the cluster does not answer; the caller then skips the checks.
  * ocf-tester may run without a cluster, and a slow cluster must not keep a replica from starting.
- * @throws AgentError missing-requirement: this node's Pacemaker is too old
  */
 export async function cibIfAvailable(env: Environment, deadline: number): Promise<Element | undefined> {
   const last = isRunByPacemaker(env) ? Math.min(deadline, monotonic() + limits.fencing_answer_ms) : 0;
-  const [root] = await Promise.all([retryUntil(cib, last).catch(() => undefined), requireAttributeQueries()]);
-  return root;
+  return await retryUntil(cib, last).catch(() => undefined);
 }
 
 /** @throws AgentError missing-requirement: Pacemaker Remote nodes have no vote and no fencer to query */

@@ -3,6 +3,7 @@ import { rm } from 'node:fs/promises';
 import { monotonic } from '../common/clock.js';
 import { actionBudget } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
+import { requireAttributeQueries } from '../pacemaker/tools.js';
 import { bounded } from '../common/bounded.js';
 import { AgentError, messageOf } from '../common/error.js';
 import type { Environment } from '../common/paths.js';
@@ -54,6 +55,7 @@ async function startInstance(env: Environment, caller: 'action' | 'background'):
   const cib = await cibIfAvailable(env, deadline);
   if (cib) requireClusterNode(cib, env);
   if (cib && mayDefer && (await deferStart(paths, env, cib))) return exitCode.ok;
+  await requireAttributeQueries();
   if (!hasRunDir) await (await existing()).refuseOrphans(paths);
   return await (await import('./launch-instance.js')).launchInstance(env, cib, deadline);
 }
