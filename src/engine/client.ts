@@ -172,6 +172,16 @@ export class EngineClient {
     await this.#ask({ command: 'announce' }, emptyReply, limits.engine_command_ms);
   }
 
+  /** Closes the link to a slow secondary, which gets a replica again only when it has recovered. */
+  async avoidPeer(): Promise<void> {
+    await this.#ask({ command: 'avoid-peer' }, emptyReply, limits.engine_command_ms);
+  }
+
+  /** Ends every effect of `avoidPeer`. */
+  async acceptPeers(): Promise<void> {
+    await this.#ask({ command: 'accept-peers' }, emptyReply, limits.engine_command_ms);
+  }
+
   async resetGuest(): Promise<void> {
     await this.#ask({ command: 'reset-guest' }, emptyReply, limits.engine_command_ms);
   }

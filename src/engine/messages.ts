@@ -65,6 +65,10 @@ const portStatus = v.object({
 });
 export type PortStatus = v.InferOutput<typeof portStatus>;
 
+/** The waits for the secondary that took too long: their number, and their sum by cause. */
+const delays = v.object({ count, loss_us: count, bandwidth_us: count, cpu_us: count, disk_us: count });
+export type Delays = v.InferOutput<typeof delays>;
+
 export const engineStatus = v.object({
   engine_id: v.string(),
   engine_version: v.string(),
@@ -165,10 +169,16 @@ export const engineStatus = v.object({
   /** Counters since the engine started. Null for an engine of release 0.1.0. */
   totals: v.optional(
     v.nullable(
-      v.object({ pauses: count, pause_us: count, releases: count, output_delay_us: count, crashes: count }),
+      v.object({
+        ...{ pauses: count, pause_us: count, releases: count, output_delay_us: count, crashes: count },
+        // These are absent for an engine of release 0.4.0.
+        ...{ resets: v.optional(count), delays: v.optional(delays) },
+      }),
     ),
     null,
   ),
+  /** The nodes that get no replica because of `max_delay`. Absent if there are none. */
+  avoided_peers: v.optional(v.array(v.string())),
   /** The current sizes and media. Absent if the guest has no drives, and for an engine of release 0.2.0. */
   drives: v.optional(v.array(drive)),
   /** The guest's interfaces on this host, in their order. Absent for an engine of release 0.3.0. */
@@ -263,6 +273,8 @@ export const engineRequest = v.variant('command', [
   v.strictObject({ ...command('reboot-guest'), agent: v.boolean() }),
   v.strictObject(command('reset-guest')),
   v.strictObject(command('announce')),
+  v.strictObject(command('avoid-peer')),
+  v.strictObject(command('accept-peers')),
   v.strictObject({ ...command('resize-disk'), name: v.string(), bytes: count }),
   v.strictObject({
     ...command('change-medium'),

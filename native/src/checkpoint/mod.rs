@@ -1,6 +1,7 @@
 //! Checkpoint scheduling, staging, encoding selection and statistics.
 
 mod average;
+mod delays;
 mod delta_cache;
 mod encoding;
 mod growth;
@@ -11,6 +12,7 @@ mod staging;
 mod statistics;
 mod tuning;
 
+pub use delays::{DelayCause, Delays};
 pub use delta_cache::DeltaCache;
 pub use encoding::{DrainRate, EncodingName, EncodingSelector, LinkRate, UNKNOWN_LINK_NS_PER_BYTE};
 pub use paused_share::PausedShare;

@@ -4,6 +4,10 @@ use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 
+use super::delays::Delays;
+
+/// The firmware can reset the machine once more during a reboot.
+const SAME_RESET: Duration = Duration::from_secs(1);
 /// Histogram limit for durations: one minute, in microseconds.
 const LARGEST_US: u64 = 60_000_000;
 /// Histogram limit for page counts: the RAM of the largest guest.
@@ -100,6 +104,10 @@ pub struct Statistics {
     pauses: Durations,
     output_delays: Durations,
     crashes: u64,
+    /// The number of resets, and the time of the last one.
+    resets: (u64, Option<Instant>),
+    /// The waits for the secondary that took too long.
+    pub delays: Delays,
     pause_us: Histogram<u32>,
     parts_us: [Histogram<u32>; Part::ALL.len()],
     epoch_us: Histogram<u32>,
@@ -120,6 +128,8 @@ impl Statistics {
             pauses: Durations::default(),
             output_delays: Durations::default(),
             crashes: 0,
+            resets: (0, None),
+            delays: Delays::default(),
             pause_us: histogram(LARGEST_US),
             parts_us: std::array::from_fn(|_| histogram(LARGEST_US)),
             epoch_us: histogram(LARGEST_US),
@@ -185,6 +195,18 @@ impl Statistics {
     /// All output delays since the engine's start.
     pub fn output_delays(&self) -> Durations {
         self.output_delays
+    }
+
+    /// Records a reset of the guest.
+    pub fn record_reset(&mut self, now: Instant) {
+        if self.resets.1.is_none_or(|last| now >= last + SAME_RESET) {
+            self.resets = (self.resets.0 + 1, Some(now));
+        }
+    }
+
+    /// Resets of the guest since the engine's start.
+    pub fn resets(&self) -> u64 {
+        self.resets.0
     }
 
     /// Guest panics and watchdog timeouts since the engine's start.

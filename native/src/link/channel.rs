@@ -11,6 +11,8 @@ use super::rdma::BackgroundClose;
 use super::secure::SecureStream;
 use super::{Transport, rdma};
 use crate::sys::send_queue::unsent_bytes;
+use crate::sys::smc;
+use crate::sys::tcp_info::{self, TcpInfo};
 
 /// A connection to the other engine.
 #[derive(Debug)]
@@ -67,6 +69,11 @@ impl Transport for Channel {
 
     fn queued_bytes(&self) -> u32 {
         unsent_bytes(self.socket()).unwrap_or(0)
+    }
+
+    fn tcp_info(&self) -> Option<TcpInfo> {
+        // Under SMC-R, the kernel describes the TCP connection that only set the link up.
+        (!smc::is_active(self.socket())).then(|| tcp_info::sample(self.socket()).ok())?
     }
 
     fn rdma_obstacle(&self) -> Option<String> {

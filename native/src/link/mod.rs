@@ -22,6 +22,7 @@ use std::time::{Duration, Instant};
 use self::heartbeat::{HeartbeatMonitor, Verdict};
 use crate::clock::Clock;
 use crate::limits::HEARTBEAT;
+use crate::sys::tcp_info::TcpInfo;
 use crate::wire::limits::PROTOCOL_MIN;
 use crate::wire::{
     ControlKind, Encoder, Filled, FrameError, FrameReader, Outgoing, Progress, Refuse, SendState,
@@ -90,6 +91,9 @@ pub enum LinkError {
     /// The supervisor has confirmed that the peer is down.
     #[error("the peer stopped responding and is confirmed down")]
     Gone,
+    /// The supervisor has given the peer up.
+    #[error("the peer delays the guest's output beyond max_delay")]
+    Slow,
     /// The handshake failed.
     #[error(transparent)]
     Handshake(#[from] HandshakeError),
@@ -239,6 +243,16 @@ impl<T: Transport> Link<T> {
     /// See [`Transport::queued_bytes`].
     pub fn queued_bytes(&self) -> u32 {
         self.transport.queued_bytes()
+    }
+
+    /// See [`Transport::tcp_info`].
+    pub fn tcp_info(&self) -> Option<TcpInfo> {
+        self.transport.tcp_info()
+    }
+
+    /// The number of reads that found data.
+    pub fn arrivals(&self) -> u64 {
+        self.arrivals
     }
 
     /// Checks the peer's liveness and sends a heartbeat if one is due. Call this in every event loop iteration, after

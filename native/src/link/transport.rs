@@ -4,6 +4,7 @@ use std::io::{self, Read, Write};
 use std::time::Duration;
 
 use super::rdma::BackgroundClose;
+use crate::sys::tcp_info::TcpInfo;
 
 /// A bidirectional, nonblocking byte stream. Reads and writes return `WouldBlock` instead of waiting. `flush` does so while
 /// the transport buffers unsent data.
@@ -20,6 +21,11 @@ pub trait Transport: Read + Write {
     /// The number of written bytes that still wait in the kernel, or 0 if that is unknown.
     fn queued_bytes(&self) -> u32 {
         0
+    }
+
+    /// The kernel's view of the connection, or `None` if that is unknown.
+    fn tcp_info(&self) -> Option<TcpInfo> {
+        None
     }
 
     /// Why the stream does not use RDMA, or `None` if it does.

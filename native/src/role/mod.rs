@@ -181,6 +181,7 @@ impl<P: Ports> Engine<P> {
                 Role::Secondary => {
                     (status.encoding, status.paused_for, status.crash) = (None, None, None);
                     (status.suspend, status.compare) = (None, None);
+                    status.avoided_peers.clear();
                 }
                 Role::Primary => (status.swap_generation, status.follower) = (None, None),
             }
@@ -194,6 +195,8 @@ impl<P: Ports> Engine<P> {
                 releases: self.statistics.output_delays().count,
                 output_delay_us: self.statistics.output_delays().total_us,
                 crashes: self.statistics.crashes(),
+                resets: self.statistics.resets(),
+                delays: self.statistics.delays,
             };
             status.promotion_us = self.promotion;
         });

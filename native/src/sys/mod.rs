@@ -22,6 +22,7 @@ pub mod process;
 pub mod send_queue;
 pub mod smc;
 pub mod starved;
+pub mod tcp_info;
 pub mod userfault;
 pub mod wake_latency;
 pub mod xen;

@@ -112,6 +112,10 @@ pub enum Command {
     },
     /// Reset the guest at once.
     ResetGuest {},
+    /// Close the link to a slow secondary, and give that node a replica again only when it has recovered.
+    AvoidPeer {},
+    /// End every effect of `avoid-peer`.
+    AcceptPeers {},
     /// Announce the guest on its networks, as a promotion does.
     Announce {},
     /// Grow a disk. The reply follows when both hosts have the new size.

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::compare::{CompareStatus, FollowerState};
-use crate::checkpoint::{EncodingName, Tuning};
+use crate::checkpoint::{Delays, EncodingName, Tuning};
 use crate::guest::Suspend;
 use crate::network::PortStatus;
 use crate::report::Cause;
@@ -232,6 +232,12 @@ pub struct Totals {
     pub output_delay_us: u64,
     /// Guest panics and watchdog timeouts.
     pub crashes: u64,
+    /// Resets of the guest, including reboots.
+    #[serde(default)]
+    pub resets: u64,
+    /// The waits for the secondary that took too long.
+    #[serde(default)]
+    pub delays: Delays,
 }
 
 /// How long the last promotion took, microseconds.
@@ -374,6 +380,9 @@ pub struct Status {
     /// Cumulative counters.
     #[serde(default)]
     pub totals: Totals,
+    /// The nodes that get no replica because of `avoid-peer`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub avoided_peers: Vec<String>,
     /// The disks and CD-ROM drives that have a target name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub drives: Vec<Drive>,
@@ -452,6 +461,7 @@ impl Status {
             half_copies: false,
             crash: None,
             totals: Totals::default(),
+            avoided_peers: Vec::new(),
             drives: Vec::new(),
             ports: Vec::new(),
             last_error: None,

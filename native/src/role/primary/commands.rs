@@ -118,6 +118,8 @@ impl<P: Ports> Primary<P> {
                 let refusal = self.guest.force_off(engine)?;
                 self.answer(engine, refusal, reply);
             }
+            Command::AvoidPeer {} => self.avoid_peer(engine, reply),
+            Command::AcceptPeers {} => self.accept_peers(reply),
             Command::Announce {} => self.announce(reply),
             Command::ResizeDisk { name, bytes } => {
                 self.change_drive(engine, (&name, DriveAction::Resize { bytes }, false), reply);
@@ -165,6 +167,23 @@ impl<P: Ports> Primary<P> {
         let is_protected = self.is_protected();
         let session = Session::of(engine, &self.guest, &self.output, &self.peer, is_protected);
         (self.drive_changes).begin(&mut self.guest.vm, session, request, engine.now(), reply);
+    }
+
+    /// Closes the link to a slow secondary. See `peer/avoidance.rs`.
+    fn avoid_peer(&mut self, engine: &mut Engine<P>, reply: ReplyHandle) {
+        if !self.may_replace_link() || self.drive_changes.is_active() {
+            let why = "the guest has no replica, or needs it for an operation in progress";
+            return reply.error(ErrorCode::WrongRole, why);
+        }
+        self.peer.avoid(engine.now());
+        self.peer.abandon_dial();
+        self.close_link(engine, Some(&LinkError::Slow));
+        reply.ok(OkBody::Empty);
+    }
+
+    fn accept_peers(&mut self, reply: ReplyHandle) {
+        self.peer.stop_avoiding();
+        reply.ok(OkBody::Empty);
     }
 
     fn announce(&mut self, reply: ReplyHandle) {
@@ -229,6 +248,8 @@ impl<P: Ports> Primary<P> {
         }
         let deadline = engine.now() + Duration::from_millis(timeout_ms);
         self.guest.lifecycle.request_demotion();
+        // A slow node is better than none.
+        self.peer.stop_avoiding();
         match &mut self.demotion {
             // The supervisor that sent the first command may have died.
             Some(demotion) => demotion.supersede(reply, deadline),

@@ -190,6 +190,7 @@ impl<P: Ports> Primary<P> {
             .filter(|_| !matches!(self.output.mode(), Mode::EnteringSolo(_)));
         let deadlines = [
             self.peer.link().map(Link::next_check),
+            self.peer.next_poll(now),
             self.ingress.next_poll(now),
             sync.and_then(|sync| sync.next(now)).filter(|_| may_send()),
             sync.and_then(InitialSync::throttle_due),

@@ -16,6 +16,8 @@ use crate::wire::{ControlKind, FrameKind, Header, TrialResult, Welcome};
 impl<P: Ports> Primary<P> {
     /// Sends heartbeats, enforces the timeouts, and dials if a new link is needed.
     pub(super) fn maintain_link(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
+        (self.peer).prompt_if_due(engine.now(), self.guest.generation(), self.guest.disks());
+        self.peer.advance_probe(engine.now());
         let kept = self.peer.keep_alive(engine, &mut self.output);
         self.settle(engine, kept.map_err(Failure::Link))?;
         if let Some(accepted) = self.peer.take_dial_result(engine, &self.output) {
@@ -102,6 +104,7 @@ impl<P: Ports> Primary<P> {
                 FrameKind::Ack => {
                     let progress = self.checkpoints().handle_ack(engine, &header)?;
                     self.apply(engine, progress);
+                    (self.peer).measure_ack(engine, self.output.awaits_peer_disks());
                     if self.peer.confirm() {
                         self.publish_status(engine);
                     }
@@ -109,6 +112,9 @@ impl<P: Ports> Primary<P> {
                 FrameKind::DiskStored => {
                     self.output.confirm_peer_disks(header.epoch);
                     self.release_if_durable(engine);
+                    if !self.output.awaits_peer_disks() {
+                        self.peer.measure_disks(engine);
+                    }
                 }
                 FrameKind::Matched => {
                     let (guest, output) = (&mut self.guest, &mut self.output);

@@ -179,6 +179,7 @@ impl<P: Ports> Primary<P> {
                 .status(engine.tuning.sync_mode)
                 .filter(|_| role == Role::Primary);
             status.sync_progress = progress;
+            status.avoided_peers = self.peer.avoided().cloned().collect();
             status.paused_for = paused_for;
             status.checkpoint_bound =
                 state == State::Protected && self.guest.policy.is_bottleneck();

@@ -48,6 +48,8 @@ impl<P: Ports> Secondary<P> {
             | Command::AgentShutdown {}
             | Command::RebootGuest { .. }
             | Command::ResetGuest {}
+            | Command::AvoidPeer {}
+            | Command::AcceptPeers {}
             | Command::Announce {}
             | Command::ResizeDisk { .. }
             | Command::ChangeMedium { .. }

@@ -140,6 +140,8 @@ impl<P: Ports> Secondary<P> {
                     following.offer(frame.payload);
                 }
             }
+            // The answer to a prompt lets TCP notice a lost ack.
+            FrameKind::Heartbeat if header.generation != 0 => link.send_heartbeat_now(0, 0),
             FrameKind::Heartbeat => {}
             FrameKind::SyncBegin => {
                 // The primary may have entered solo mode with a new generation since the handshake.

@@ -32,7 +32,7 @@ impl Cluster {
             return self.run_unprotected(owner);
         }
         let other = self.another(owner);
-        match self.world.below(17) {
+        match self.world.below(18) {
             0..=2 => {
                 let timeout_ms = [0, 40, 2000, 20_000][self.world.below(4)];
                 self.demote(owner, timeout_ms);
@@ -60,6 +60,7 @@ impl Cluster {
                 self.pending.clear();
             }
             12 => self.demote(other, 0),
+            17 => self.order(owner, Command::AvoidPeer {}),
             15 => {
                 // Terminate the guest as unhealthy, or run a health check.
                 let commands = [Command::EndGuest {}, Command::CheckGuest {}];

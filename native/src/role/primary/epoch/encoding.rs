@@ -86,6 +86,7 @@ impl<P: Ports> Checkpoints<'_, P> {
     ) {
         if let Some((bytes, burst_from)) = in_flight.whole_burst() {
             (self.capture.costs).acked(bytes, since(burst_from, acked_at));
+            (self.peer.delay).note_burst(bytes, acked_at.saturating_duration_since(burst_from));
         }
         self.guest
             .policy

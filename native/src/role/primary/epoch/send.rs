@@ -150,6 +150,7 @@ impl<P: Ports> Checkpoints<'_, P> {
             let end = link.outgoing.bytes_encoded();
             if let Some(bytes) = self.output.record_commit(end) {
                 engine.statistics.record_transaction(bytes);
+                self.peer.delay.sent(bytes, engine.now());
             }
         }
         Ok(())

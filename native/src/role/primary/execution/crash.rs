@@ -15,7 +15,9 @@ use crate::spec::{CrashAction, WatchdogAction};
 static RESETS: LogBudget = LogBudget::new();
 static CRASHES: LogBudget = LogBudget::new();
 
-pub(super) fn note_reset<P: Ports>(engine: &Engine<P>) {
+pub(super) fn note_reset<P: Ports>(engine: &mut Engine<P>) {
+    let now = engine.now();
+    engine.statistics.record_reset(now);
     RESETS.log(engine.now(), |suppressed| {
         tracing::info!(suppressed, "the guest was reset");
     });

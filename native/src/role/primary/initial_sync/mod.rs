@@ -371,6 +371,7 @@ impl InitialSync {
             "initial sync converged"
         );
         parts.capture.set_link_rate(self.chunks.ns_per_byte());
+        parts.peer.delay.note_rate(self.chunks.ns_per_byte());
         Ok(Some(stopping_for))
     }
 }

@@ -8,7 +8,12 @@ use std::time::{Duration, Instant};
 use crate::limits::APPLY_TIMEOUT;
 
 /// Assumed rate of a slow secondary: 256 MiB/s.
-const APPLIED_PAGES_PER_SECOND: usize = 1 << 16;
+const APPLIED_PAGES_PER_SECOND: u64 = 1 << 16;
+
+/// The time that a slow secondary takes to apply `pages` pages.
+pub(super) fn apply_time(pages: usize) -> Duration {
+    Duration::from_micros(pages as u64 * 1_000_000 / APPLIED_PAGES_PER_SECOND)
+}
 
 /// The wait for an ack after which the send queue is sampled. Most acks arrive earlier, which saves a system call.
 const SAMPLE_QUEUE_AFTER: Duration = Duration::from_millis(50);
@@ -54,8 +59,7 @@ impl AckTimeout {
 
     /// Timeout for a blocking write, during which heartbeats are not read: `timeout` plus the estimated apply time.
     pub(super) fn write_timeout(&self, timeout: Duration) -> Duration {
-        let applying = Duration::from_secs((self.pages / APPLIED_PAGES_PER_SECOND) as u64);
-        timeout + applying.min(APPLY_TIMEOUT)
+        timeout + apply_time(self.pages).min(APPLY_TIMEOUT)
     }
 
     /// Whether the secondary has timed out after `waited`. `timeout` is the limit for an idle secondary.

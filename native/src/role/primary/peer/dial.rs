@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::Peer;
 use super::ack_timeout::AckTimeout;
+use super::delay::DelayMeter;
 use super::dial_errors::DialErrors;
 use crate::control::Status;
 use crate::fault::{Fault, is_injected};
@@ -65,12 +66,15 @@ impl<P: Ports> Peer<P> {
         } else {
             wants_link(output) && !self.reconnect.must_wait(engine.now())
         };
-        if !is_due || engine.dialer.is_busy() {
+        if !is_due || engine.dialer.is_busy() || self.probe.is_some() {
             return;
         }
         let solo = !is_linked && may_dial_others(output);
         if let Some(peer) = self.reconnect.select(&engine.spec.peers, solo) {
-            self.dialing = Some(engine.link_revisions.configured);
+            if self.avoidance.bars(&peer.node, solo, engine.now()) {
+                return self.reconnect.failed(&engine.spec.peers, solo);
+            }
+            self.dialing = Some((engine.link_revisions.configured, engine.now()));
             let hello = hello(engine, guest, output);
             engine.dialer.dial(&engine.spec, &peer, hello);
         }
@@ -87,7 +91,7 @@ impl<P: Ports> Peer<P> {
         }
         let result = engine.dialer.result()?;
         // Discard an attempt that this engine began before it last became primary.
-        let revision = self.dialing.take()?;
+        let (revision, began) = self.dialing.take()?;
         let code = result.as_ref().err().and_then(reason_code);
         let cause = code.map(|code| code.on(self.name()));
         let message = match result {
@@ -95,6 +99,10 @@ impl<P: Ports> Peer<P> {
             // The mode may have changed since dialing started.
             Ok(_) if !wants_link(output) => return None,
             Ok((link, welcome)) => match self.problem_with(&welcome) {
+                None if output.is_solo() && self.avoided().any(|node| node == self.name()) => {
+                    self.begin_probe(link, began);
+                    return None;
+                }
                 None => {
                     return Some(Accepted {
                         link,
@@ -129,6 +137,10 @@ impl<P: Ports> Peer<P> {
         engine.publish_rdma(&accepted.link);
         self.link = Some(accepted.link.with_protocol(welcome.protocol));
         self.ack_timeout = AckTimeout::default();
+        self.avoidance.end(Some(&welcome.node));
+        if std::mem::replace(&mut self.measured, welcome.node.clone()) != welcome.node {
+            self.delay = DelayMeter::default();
+        }
         engine.publish_peer(true, Some(&welcome.node), Some(welcome.engine_id));
         welcome
     }
@@ -157,6 +169,7 @@ impl<P: Ports> Peer<P> {
             self.relink_after = Some(now + RELINK_PAUSE);
         } else {
             let solo = may_dial_others(output);
+            (self.avoidance).record_probe(self.reconnect.node(), false, now);
             self.reconnect.failed(&engine.spec.peers, solo);
         }
         if self.dial_errors.note(&message, now) {

@@ -2,9 +2,12 @@
 //! and its caller closes the link.
 
 mod ack_timeout;
+mod avoidance;
 mod changes;
+mod delay;
 mod dial;
 mod dial_errors;
+mod probe;
 mod reconnect;
 mod transfer;
 
@@ -13,7 +16,10 @@ use std::time::{Duration, Instant};
 use uuid::Uuid;
 
 use self::ack_timeout::AckTimeout;
+use self::avoidance::Avoidance;
+use self::delay::DelayMeter;
 use self::dial_errors::DialErrors;
+use self::probe::Probe;
 use self::reconnect::Reconnect;
 use super::{Engine, Execution, OutputCommit, PeerLink, Ports};
 use crate::control::Event;
@@ -47,9 +53,14 @@ pub struct Peer<P: Ports> {
     /// The error of a failed write, until the part that wrote has returned.
     failure: Option<LinkError>,
     ack_timeout: AckTimeout,
+    pub delay: DelayMeter,
+    /// The node whose delays were measured.
+    measured: String,
+    avoidance: Avoidance,
+    probe: Option<Probe<P>>,
     reconnect: Reconnect,
-    /// The revision of the link settings with which the current connection attempt began.
-    dialing: Option<u64>,
+    /// The revision of the link settings with which the current connection attempt began, and its start.
+    dialing: Option<(u64, Instant)>,
     /// The earliest time for another attempt to replace the established link.
     relink_after: Option<Instant>,
     /// The peer's kernel release.
@@ -71,6 +82,10 @@ impl<P: Ports> Peer<P> {
             link: None,
             failure: None,
             ack_timeout: AckTimeout::default(),
+            delay: DelayMeter::default(),
+            measured: String::new(),
+            avoidance: Avoidance::default(),
+            probe: None,
             reconnect: Reconnect::default(),
             dialing: None,
             relink_after: None,
@@ -86,6 +101,7 @@ impl<P: Ports> Peer<P> {
     /// Adopts the former primary as the secondary after a role reversal.
     pub fn adopt(&mut self, peers: &[spec::Peer], kept: PeerReplica<P>) {
         self.replica_holder = Some(kept.holder);
+        self.measured.clone_from(&kept.node);
         self.reconnect = Reconnect::with_holder(kept.node, peers);
         (self.link, self.kernel) = (kept.link, kept.kernel);
     }
@@ -102,6 +118,7 @@ impl<P: Ports> Peer<P> {
     /// Removes the link, to close it or to pass it to the secondary role.
     pub fn take_link(&mut self) -> Option<PeerLink<P>> {
         self.failure = None;
+        self.delay.interrupt();
         self.link.take()
     }
 

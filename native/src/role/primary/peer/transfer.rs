@@ -3,6 +3,8 @@
 use std::time::Instant;
 
 use super::Peer;
+use super::delay::Sample;
+use crate::disk::Storage;
 use crate::link::LinkError;
 use crate::role::primary::{Engine, OutputCommit, PeerLink, Ports};
 use crate::wire::{ControlKind, Frame};
@@ -78,11 +80,44 @@ impl<P: Ports> Peer<P> {
     /// Records that the secondary has started to apply `pages` pages.
     pub fn record_ack(&mut self, pages: usize) {
         self.ack_timeout.acked(pages);
+        self.delay.note_pages(pages);
     }
 
     /// Records that the secondary is still applying them.
     pub fn record_progress(&mut self, now: Instant) {
         self.ack_timeout.record_progress(now);
+    }
+
+    /// Ends the wait for an ack. `awaits_disks`: the secondary has yet to store the epoch.
+    pub fn measure_ack(&mut self, engine: &mut Engine<P>, awaits_disks: bool) {
+        let tcp = || self.link.as_ref()?.tcp_info();
+        if let Some((cause, delay)) = self.delay.acked(awaits_disks, engine.now(), tcp) {
+            engine.statistics.delays.add(cause, delay);
+        }
+    }
+
+    /// Ends the wait for the secondary's disks.
+    pub fn measure_disks(&mut self, engine: &mut Engine<P>) {
+        let tcp = || self.link.as_ref()?.tcp_info();
+        if let Some((cause, delay)) = self.delay.stored(engine.now(), tcp) {
+            engine.statistics.delays.add(cause, delay);
+        }
+    }
+
+    /// Sends a prompt if the secondary is late. See `delay.rs`.
+    pub fn prompt_if_due(&mut self, now: Instant, generation: u64, disks: &impl Storage) {
+        let is_due = self.delay.due().is_some_and(|due| now >= due);
+        let Some(link) = self.sender().filter(|_| is_due) else {
+            return;
+        };
+        let sample = Sample {
+            tcp: link.tcp_info(),
+            has_backlog: link.wants_write(),
+            arrivals: link.arrivals(),
+            is_writing: !disks.is_settled(),
+        };
+        link.send_heartbeat_now(generation, 0);
+        self.delay.prompt(now, &sample);
     }
 
     /// Enforces the timeouts, and sends a heartbeat if one is due.
