@@ -106,20 +106,24 @@ export const DEFAULT_SUITE: Suite = {
 /** A part of the gate. It repeats tests of slower suites, so a run of all long suites leaves it out. */
 export const CORE_SUITE: Suite = {
   name: 'core',
-  description: 'Process crashes in a cluster, and the invariants on QEMU that npm test leaves out',
-  packages: CLUSTER,
+  description: 'Process crashes, the invariants that npm test leaves out, the packages and the upgrade',
+  packages: [...CLUSTER, 'dpkg-dev', 'rpm', 'lintian', 'rpmlint'],
+  images: ['previous-release'],
   qemu: [],
   vitest: [],
   repeats: [
     ...modules('fencing_confirmation', 'torn_transactions', 'power_off'),
     ...['trackers::replica_ram_matches', 'disks::shared_disk_keeps', 'disks::unacknowledged_writes'],
     `${scenarios('faults')}crash.test.ts`,
+    `${scenarios('packages')}system-packages.test.ts`,
+    `${scenarios('upgrade')}last-release.test.ts`,
     ...agentTests('actions', 'promote'),
   ],
+  ships_manual: true,
 };
 
 /** `npm run test:long -- --gate` */
-export const GATE: readonly string[] = ['default', 'core', 'witness', 'packages', 'tutorial', 'upgrade'];
+export const GATE: readonly string[] = ['default', 'core', 'witness', 'tutorial'];
 
 /** `npm run test:long` */
 export const LONG_SUITES: readonly Suite[] = [
