@@ -112,6 +112,7 @@ test('the node attributes and the fencing constraint keep their names', () => {
     outdate_request: 'kemari-ask-vm1',
     candidate: 'kemari-candidate-vm1',
     cause: 'kemari-cause-vm1',
+    hazards: 'kemari-hazards-vm1',
     disk_check: 'kemari-check-vm1',
     endpoint: 'kemari-endpoint-vm1',
     last_failure: 'kemari-failure-vm1',

@@ -39,6 +39,23 @@ groups:
           summary: VM {{ $labels.vm }} has crashed, is unhealthy or does not run
           description: Run "kemari status {{ $labels.vm }}" on a cluster node for the reason and the next step.
 
+      # The supervisor reports only a delay that has lasted, so the rule needs no "for" clause.
+      - alert: KemariRepliesDelayed
+        expr: max by (vm, cause, node) (kemari_vm_reply_delay_seconds)
+        labels:
+          severity: warning
+        annotations:
+          summary: Replies of VM {{ $labels.vm }} are delayed by {{ $value | humanizeDuration }} ({{ $labels.cause }}, {{ $labels.node }})
+          description: Run "kemari status {{ $labels.vm }}" on a cluster node for the cause and the next step.
+
+      - alert: KemariHostHazard
+        expr: max by (vm, cause, node) (kemari_vm_host_hazard)
+        labels:
+          severity: critical
+        annotations:
+          summary: Node {{ $labels.node }} puts VM {{ $labels.vm }} at risk ({{ $labels.cause }})
+          description: Run "kemari status {{ $labels.vm }}" on a cluster node for the reason and the next step. Do not restart the resource.
+
       # The progress is no higher than it was before. This also covers a sync that restarts repeatedly.
       - alert: KemariResyncStuck
         expr: >-

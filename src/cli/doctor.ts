@@ -86,6 +86,7 @@ async function collectEvidence(
     fencers: new Map(fencers),
     sync: new Set(sync.flatMap(({ addresses }) => [...addresses.values()])),
     default_links: new Map(sync.flatMap(({ vm, link }) => (link === undefined ? [] : [[vm.id, link]]))),
+    host_hazards: new Map(overview.vms.map(({ resource, host_hazards }) => [resource, host_hazards])),
     protection: new Map(overview.vms.map(({ resource, protection }) => [resource, protection])),
   };
   return { cluster, host: await collectHostEvidence(sync, overview) };

@@ -55,6 +55,11 @@ async function write(
     await rm(temporary, { force: true }).catch(() => undefined);
     throw error;
   }
+  await syncFolderOf(path);
+}
+
+/** Makes the directory entry of a file durable. */
+export async function syncFolderOf(path: string): Promise<void> {
   const folder = await open(dirname(path), 'r');
   try {
     await folder.sync();

@@ -142,6 +142,12 @@ export const limits = {
   disk_errors_ms: 10_000,
   /** How long a checkpoint may be in transit before the guest counts as unhealthy. */
   slow_link_ms: 3_000,
+  /** Replies count as delayed if the delays take this share of the time, over this many periods of this length. */
+  delay_share: 0.2,
+  delay_periods: 3,
+  delay_period_ms: 4_000,
+  /** Time until `max_delay` tries again to give up a replica that the cluster could not outdate. */
+  avoid_retry_ms: 600_000,
   /** After guest disk I/O has stalled this long, the primary sends no outdate request. */
   disk_stall_ms: 1_000,
   /** A write of state.json that takes longer counts as failed until it is done. */
@@ -197,6 +203,8 @@ export const limits = {
   network_isolated_poll_ms: 15_000,
   /** Interval for checking that the replica's QEMU responds, and that the host has what a promotion needs. */
   replica_check_ms: 15_000,
+  /** Time from a promotion to the primary's first such check, which would take CPU time from other promotions. */
+  primary_check_first_ms: 3_000,
   /** Interval for trying a passphrase again that has failed, if no file has changed. */
   unlock_retry_ms: 60_000,
   /** One read of the domain XML, which may be on a network file system that hangs. */

@@ -11,6 +11,15 @@ export const reasonCodes = [
   'guest-unreachable',
   'network-missing',
   'network-recovering',
+  'peer-avoided',
+  // These identify hazards.
+  'link-loss',
+  'link-bandwidth',
+  'secondary-cpu',
+  'secondary-disk',
+  'directory-unwritable',
+  'image-lost',
+  'need-missing',
 ] as const;
 export type ReasonCode = (typeof reasonCodes)[number];
 

@@ -17,13 +17,24 @@ export class DiskCheck {
   #unlocked:
     { readonly inputs: string; readonly why: string | undefined; readonly until: number } | undefined;
 
+  #isLost = false;
+
   /** Accepts the file that the next check finds. Call this when the engine opens the disk for a new replica. */
   forgetFile(): void {
     this.#first = undefined;
   }
 
-  /** Returns why the disk cannot be opened, as the rest of a sentence that begins with its name. */
-  async run(disk: Disk): Promise<string | undefined> {
+  /** Whether the last check found the disk's own file missing or replaced. */
+  get isLost(): boolean {
+    return this.#isLost;
+  }
+
+  /**
+   * Returns why the disk cannot be opened, as the rest of a sentence that begins with its name.
+   * @param is_open the guest uses the disk on this host
+   */
+  async run(disk: Disk, is_open = false): Promise<string | undefined> {
+    this.#isLost = false;
     const inputs: unknown[] = [];
     for (const path of new Set(secretFilesOf(disk))) {
       const stamp = await stampOf(path, 'readable');
@@ -38,11 +49,12 @@ export class DiskCheck {
         const isOwn = image === disk;
         const access = isOwn && !disk.read_only ? 'writable' : 'readable';
         const stamp = await stampOf(source.path, access);
+        if (isOwn) this.#isLost = !stamp || this.#isReplaced(disk, stamp, is_open);
         if (!stamp) return `${unreachable} is missing or not ${access}`;
         const isReplica = isOwn && disk.marks !== null;
         if ((stamp.is_device || !isReplica) && !(await isReachable(source.path, stamp)))
           return `${unreachable} does not answer`;
-        if (isOwn && this.#isReplaced(disk, stamp))
+        if (this.#isLost)
           return `was replaced or truncated on this host: put the original ${source.path} back`;
       }
       if (isRaw(image)) continue;
@@ -54,10 +66,11 @@ export class DiskCheck {
     return isEncrypted(disk) ? await this.#unlock(disk, JSON.stringify(inputs)) : undefined;
   }
 
-  #isReplaced(disk: Disk, stamp: FileStamp): boolean {
+  #isReplaced(disk: Disk, stamp: FileStamp, is_open: boolean): boolean {
     if (stamp.is_device) return false;
     const first = (this.#first ??= stamp);
-    return (disk.marks !== null && stamp.inode !== first.inode) || (isRaw(disk) && stamp.bytes < first.bytes);
+    const isBound = is_open || disk.marks !== null;
+    return (isBound && stamp.inode !== first.inode) || (isRaw(disk) && stamp.bytes < first.bytes);
   }
 
   async #unlock(disk: Disk, inputs: string): Promise<string | undefined> {

@@ -12,6 +12,8 @@ export interface UnmetNeed {
   /** A promotion would fail. Otherwise the guest would resume with its disks and its connections. */
   readonly is_fatal: boolean;
   readonly reason: string;
+  /** The file of a disk is missing or replaced. */
+  readonly is_lost?: true;
 }
 
 /** Whether a promotion can fail for lack of this. */
@@ -27,22 +29,26 @@ export class NeedChecker {
     for (const disk of this.#disks.values()) disk.forgetFile();
   }
 
-  /** Returns undefined if the need is met. Never throws, but waits for as long as the storage hangs. */
-  async check(need: Need): Promise<UnmetNeed | undefined> {
-    const why = await this.#whyUnmet(need).catch(
+  /**
+   * Returns undefined if the need is met. Never throws, but waits for as long as the storage hangs.
+   * @param runs_guest the guest runs on this host
+   */
+  async check(need: Need, runs_guest = false): Promise<UnmetNeed | undefined> {
+    const why = await this.#whyUnmet(need, runs_guest).catch(
       (error: unknown) => `cannot be checked on this host: ${messageOf(error)}`,
     );
     if (why === undefined) return undefined;
     const is_fatal = isEssential(need) && !(need.kind === 'medium' && (await staysReadable(need.path)));
-    return { is_fatal, reason: `${need.name} ${why}` };
+    const is_lost = this.#disks.get(need.name)?.isLost;
+    return { is_fatal, reason: `${need.name} ${why}`, ...(is_lost && { is_lost }) };
   }
 
-  async #whyUnmet(need: Need): Promise<string | undefined> {
+  async #whyUnmet(need: Need, runs_guest: boolean): Promise<string | undefined> {
     switch (need.kind) {
       case 'disk': {
         const check = this.#disks.get(need.name) ?? new DiskCheck();
         this.#disks.set(need.name, check);
-        return await check.run(need.disk);
+        return await check.run(need.disk, runs_guest);
       }
       case 'medium': {
         const stamp = await stampOf(need.path, 'readable');

@@ -20,7 +20,7 @@ export function examineVm(vm: VmSettings, evidence: DoctorEvidence): readonly Fi
       remedy: `fix the cause, then clear the failure: pcs resource cleanup ${id}`,
     })),
     ...protectionFindings(protection),
-    ...vm.hazards.map(({ reason, next_step }) => ({
+    ...[...(evidence.host_hazards?.get(id) ?? []), ...vm.hazards].map(({ reason, next_step }) => ({
       verdict: 'bad' as const,
       says: reason,
       remedy: next_step,

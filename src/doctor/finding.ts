@@ -4,6 +4,7 @@ import type { FencingRecord } from '../pacemaker/fencing-history.js';
 import type { QuorumVotes } from '../pacemaker/quorum-votes.js';
 import type { CorosyncSettings } from './corosync.js';
 import type { ClusterSettings } from './settings.js';
+import type { Hazard } from '../pacemaker/hazards.js';
 
 /** The result of one check. */
 export interface Finding {
@@ -38,6 +39,8 @@ export interface DoctorEvidence {
   readonly default_links: ReadonlyMap<string, number>;
   /** Whether each VM is protected at the moment. */
   readonly protection: ReadonlyMap<string, Verdict>;
+  /** What the instances of each VM report about their hosts. */
+  readonly host_hazards?: ReadonlyMap<string, readonly Hazard[]>;
 }
 
 /** The devices that can fence a node, according to the local fencer or their configuration. */

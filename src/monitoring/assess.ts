@@ -105,7 +105,7 @@ function assessPrimary(
         `kemari status ${resource} --wait`,
       );
     case 'unprotected': {
-      const checkLink = `check the sync link and the other node; ${node} retries automatically (see docs/troubleshooting.md)`;
+      const checkLink = `check the sync link and the other node with kemari doctor; ${node} retries automatically (see docs/troubleshooting.md)`;
       const obstacle: Obstacle = missingSecondary(evidence, node) ?? [reason, remedy ?? checkLink];
       return advise(...obstacle);
     }

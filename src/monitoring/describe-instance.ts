@@ -90,6 +90,8 @@ function engineRows(engine: ReportedEngineStatus, since: number | null | undefin
     ]);
   const crashes = engine.totals?.crashes ?? 0;
   if (crashes > 0) rows.push(['crashes', `${crashes} (guest panics and watchdog timeouts on this node)`]);
+  const resets = engine.totals?.resets ?? 0;
+  if (resets > 0) rows.push(['resets', `${resets} (reboots and resets of the guest on this node)`]);
   if (engine.paused_percent !== null) rows.push(['paused', `${engine.paused_percent}% of the last seconds`]);
   if (engine.guest_lag_ms !== null) rows.push(['guest time', `${engine.guest_lag_ms} ms behind the host's`]);
   rows.push(['accelerator', [engine.accel, engine.accel_reason].filter(Boolean).join(': ')]);

@@ -56,6 +56,7 @@ const engineMetrics: readonly (readonly [name: string, help: string, read: Reade
   ],
   ['output_buffer_bytes', 'Guest output that waits for an acknowledgement', (e) => e.held_bytes],
   ['guest_crashes_total', 'Guest panics and watchdog timeouts', (e) => e.totals?.crashes],
+  ['guest_resets_total', 'Reboots and resets of the guest', (e) => e.totals?.resets],
   [
     'guest_paused_ratio',
     'Share of the last seconds for which the guest was paused',
@@ -101,7 +102,20 @@ export async function formatMetrics({ cluster, vms }: Overview): Promise<string>
     'vm',
     'reason',
   );
-  for (const { resource: vm, protection, local } of vms) {
+  const hazard = gauge('vm_host_hazard', '1 for each trouble of a host of the VM', 'vm', 'cause', 'node');
+  const delay = gauge(
+    'vm_reply_delay_seconds',
+    'Mean delay that a slow secondary or link adds',
+    'vm',
+    'cause',
+    'node',
+  );
+  for (const { resource: vm, protection, local, host_hazards } of vms) {
+    for (const { cause, delay_ms } of host_hazards) {
+      const labels = { vm, cause: cause?.code ?? 'unknown', node: cause?.node ?? '' };
+      if (delay_ms === undefined) hazard.set(labels, 1);
+      else delay.set(labels, delay_ms / 1000);
+    }
     isProtected.set({ vm }, Number(protection.protected));
     for (const name of vmStates) state.set({ vm, state: name }, Number(name === protection.state));
     if (protection.since_ms !== null) since.set({ vm }, Math.floor(protection.since_ms / 1000));

@@ -2,16 +2,19 @@
 import { attributeName } from '../common/node-attributes.js';
 import { messageOf } from '../common/error.js';
 import type { Environment } from '../common/paths.js';
-import { parseCause } from '../common/reason-code.js';
+import { parseCause, type Cause } from '../common/reason-code.js';
 import type { Element } from '../common/xml.js';
 import type { ClusterStatus, NodeStatus } from '../pacemaker/cluster-status.js';
+import type { Hazard } from '../pacemaker/hazards.js';
 import { cibConfiguration, clusterStatus, queryAttributes } from '../pacemaker/tools.js';
+import { parseHazards } from '../state/hazard-attribute.js';
 import { guestStateOf } from '../supervisor/model/status-attribute.js';
 import { parseCondition, type DatedCondition } from '../supervisor/model/condition.js';
 import { withBootAdvice } from './boot-advice.js';
 import { assess, type InstanceReport, type Verdict, type VmEvidence } from './assess.js';
 import { localResources, readLocalInstance, type LocalInstance } from './local-instance.js';
 import { withNewestNode } from './newest-node.js';
+import { remedyFor } from './remedies.js';
 import { readWitness } from './witness.js';
 
 export interface NodeSummary {
@@ -32,9 +35,16 @@ export interface Protection extends Verdict {
   readonly nodes: readonly NodeSummary[];
 }
 
+export interface ReportedHazard extends Hazard {
+  readonly cause: (Cause & { readonly node: string }) | undefined;
+  readonly delay_ms: number | undefined;
+}
+
 export interface VmOverview {
   readonly resource: string;
   readonly protection: Protection;
+  /** What the instances report about their hosts and the sync link. */
+  readonly host_hazards: readonly ReportedHazard[];
   readonly local: LocalInstance;
   /** Whether the resource has a run directory on this node. */
   readonly is_local: boolean;
@@ -61,10 +71,11 @@ export async function readOverview(
   const configuration = () => (cib ??= cibConfiguration().catch(() => undefined));
   const read = async (resource: string): Promise<VmOverview> => {
     // The attribute manager has the current values. The CIB receives them seconds later.
-    const [instance, statuses, conditions] = await Promise.all([
+    const [instance, statuses, conditions, hazards] = await Promise.all([
       readLocalInstance(resource, env),
       queryAttributes(attributeName('status', resource)),
       queryConditions(resource),
+      queryAttributes(attributeName('hazards', resource)),
     ]);
     const published = [...statuses].map(([node, status]) => ({
       node,
@@ -77,6 +88,7 @@ export async function readOverview(
     return {
       resource,
       protection: { ...protection, ...(witness && { witness }) },
+      host_hazards: evidence.instances.flatMap(({ node }) => hazardsOn(node, resource, hazards.get(node))),
       local: instance,
       is_local: local.includes(resource),
     };
@@ -101,6 +113,15 @@ export async function queryConditions(resource: string): Promise<ReadonlyMap<str
   for (const [node, condition] of conditions)
     if (condition.reason !== null) condition.cause = parseCause(causes.get(node));
   return conditions;
+}
+
+function hazardsOn(node: string, resource: string, value: string | undefined): ReportedHazard[] {
+  return parseHazards(value).map(({ reason, cause, delay_ms }) => ({
+    reason,
+    next_step: remedyFor(cause, node, resource) ?? `repair this on ${node}`,
+    cause: cause && { code: cause.code, node: cause.node ?? node },
+    delay_ms,
+  }));
 }
 
 function firstLineOf(error: unknown): string {

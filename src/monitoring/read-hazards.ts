@@ -25,7 +25,7 @@ export async function readHazards({ cluster, vms }: Overview): Promise<Hazards> 
   ]);
   const quorum = votes && quorumHazard(votes, parseCmap(map).has('quorum.device.model'));
   return new Map(
-    enabled.map(({ resource, protection }) => {
+    enabled.map(({ resource, protection, host_hazards }) => {
       const vm = root && readResourceSettings(root, resource);
       const nodes = protection.nodes.filter(({ role }) => role !== null).map(({ node }) => node);
       const fencing =
@@ -34,7 +34,11 @@ export async function readHazards({ cluster, vms }: Overview): Promise<Hazards> 
           : [];
       return [
         resource,
-        [...(quorum ? [quorum] : []), ...(root && vm ? [...fencing, ...hazardsOf(root, vm)] : [])],
+        [
+          ...host_hazards,
+          ...(quorum ? [quorum] : []),
+          ...(root && vm ? [...fencing, ...hazardsOf(root, vm)] : []),
+        ],
       ];
     }),
   );

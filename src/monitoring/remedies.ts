@@ -13,6 +13,17 @@ const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string) => 
     `repair this on ${node}; the guest moves by itself if another node can take over and has this network`,
   'network-missing': (node) => `repair this on ${node}`,
   'network-recovering': (_, resource) => `kemari status ${resource} --wait`,
+  'peer-avoided': (node, resource) =>
+    `repair ${node} or its sync link; to protect the guest at once, run: pcs resource update ${resource} max_delay=0`,
+  'link-loss': (node) =>
+    `check the cables, the switch ports and the error counters of the sync link to ${node}`,
+  'link-bandwidth': (node) => `check the speed and the other traffic of the sync link to ${node}`,
+  'secondary-cpu': (node) => `check the load, the swapping and the CPU limits on ${node}`,
+  'secondary-disk': (node) => `check the health and the other load of the disks on ${node}`,
+  'directory-unwritable': (node) => `free space on ${node}, or repair that file system`,
+  'image-lost': (node, resource) =>
+    `do not stop the guest; it moves by itself if another node has a good copy; otherwise run on ${node}: kemari backup ${resource} DIRECTORY`,
+  'need-missing': (node) => `repair this on ${node}`,
 };
 
 /** Returns undefined without a cause. Pure. */

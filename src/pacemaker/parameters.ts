@@ -189,6 +189,14 @@ time restarts while the checkpoint is still being transmitted or applied, for up
 "frozen"). The primary then pauses the guest. The guest resumes when replication recovers or the secondary is
 confirmed outdated, stopped or fenced. 0 disables this timeout; the buffer limits can still pause the guest.`,
   }),
+  max_delay: parameter({
+    kind: milliseconds(0, 60_000),
+    fallback: '0',
+    short: 'Delay of replies at which the replica is given up',
+    long: `A slow secondary or sync link delays every reply of the guest. With 0, the guest stays protected however long
+the delay is. With a time such as 200ms, the primary gives up a replica that keeps adding a longer delay. The guest then
+gets a replica on another node that runs an instance, or runs unprotected until the slow node has recovered.`,
+  }),
   disk_mode: parameter({
     kind: diskModes,
     fallback: 'auto',

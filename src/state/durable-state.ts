@@ -1,11 +1,11 @@
 import { mkdir, open, readFile } from 'node:fs/promises';
 import { readFileSync } from 'node:fs';
 import * as v from 'valibot';
-import { writeDurably } from '../common/durable-file.js';
 import { AgentError, messageOf, quote, systemCodeOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { ResourcePaths } from '../common/paths.js';
 import type { DiskReplicaState } from '../config/replicated-disks.js';
+import { writeWithReserve } from './reserved-file.js';
 
 /**
  * The guest's history as this node persists it. Scores, promotion and running unprotected depend on it.
@@ -142,7 +142,7 @@ export class DurableStore {
     const next = { ...state, boot_id: bootId() };
     try {
       await this.#createFolder();
-      await writeDurably(this.#paths.state, `${JSON.stringify(next, null, 2)}\n`, 0o600);
+      await writeWithReserve(this.#paths.state, `${JSON.stringify(next, null, 2)}\n`, 0o600);
     } catch (error) {
       throw new AgentError(
         'state-unusable',

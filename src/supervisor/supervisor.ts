@@ -15,8 +15,10 @@ import { FileSystemFreeze, requireFreezable } from './freeze/file-system-freeze.
 import { thawAttributes } from './freeze/thaw-reminder.js';
 import { decideMonitor, RECOVERABLE_REASONS, type MonitorVerdict } from './health/decide-monitor.js';
 import { ConditionReporter } from './instance/condition-reporter.js';
+import { HazardReporter } from './instance/hazard-reporter.js';
 import { ResourceState } from './instance/resource-state.js';
 import { runLoop } from './loop.js';
+import { PeerAvoider } from './operations/avoid-peer.js';
 import { Demoter } from './operations/demote.js';
 import { Promoter } from './operations/promote.js';
 import { SigtermWatch } from './operations/sigterm.js';
@@ -33,6 +35,8 @@ export class Supervisor {
   readonly #coordinator: FencingCoordinator;
   readonly #witness: WitnessCoordinator;
   readonly #reporter: ConditionReporter;
+  readonly #hazards: HazardReporter;
+  readonly #avoider: PeerAvoider;
   readonly #promoter: Promoter;
   readonly #demoter: Demoter;
   readonly #stopper: Stopper;
@@ -45,6 +49,8 @@ export class Supervisor {
     const witness = (this.#witness = new WitnessCoordinator(parts, state));
     const coordinator = (this.#coordinator = new FencingCoordinator(parts, state, witness));
     this.#reporter = new ConditionReporter(parts, state);
+    this.#hazards = new HazardReporter(parts, state.replica);
+    this.#avoider = new PeerAvoider(parts, state);
     this.#settings = new SettingsReconciler(parts, state, witness);
     this.#promoter = new Promoter(parts, state, coordinator, witness);
     this.#demoter = new Demoter(parts, state, coordinator);
@@ -159,6 +165,8 @@ export class Supervisor {
     this.#fileSystems.tick(stateStore.durable?.role === 'primary');
     if (store.model.phase === 'lost') store.watchFencing();
     if (store.model.phase !== 'running') return;
+    this.#hazards.tick(state.local.seen);
+    void this.#avoider.tick(this.#hazards.delay);
     if (!store.isIn('promote')) this.#settings.checkParameters();
     if (state.earlyResume.hasTimedOut) this.#demoter.parkUnpromoted();
     // A demote occupies the queue and may be waiting for these steps.

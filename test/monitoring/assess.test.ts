@@ -268,6 +268,14 @@ const REMEDIES: Record<ReasonCode, readonly [condition: keyof typeof REPORTS, no
     'guest-unreachable': ['unhealthy', '', /^repair this on n1; the guest moves by itself/],
     'network-missing': ['unready', '', /^repair this on n2$/],
     'network-recovering': ['unready', '', /^kemari status vm1 --wait$/],
+    'peer-avoided': ['unprotected', ':n2', /^repair n2 .*pcs resource update vm1 max_delay=0$/],
+    'link-loss': ['unhealthy', ':n2', /cables.*sync link to n2$/],
+    'link-bandwidth': ['unhealthy', ':n2', /speed.*sync link to n2$/],
+    'secondary-cpu': ['unhealthy', ':n2', /CPU limits on n2$/],
+    'secondary-disk': ['unhealthy', ':n2', /disks on n2$/],
+    'directory-unwritable': ['unhealthy', '', /^free space on n1/],
+    'image-lost': ['unhealthy', '', /^do not stop the guest;.*run on n1: kemari backup vm1/],
+    'need-missing': ['unhealthy', '', /^repair this on n1$/],
   };
 
 test.each(Object.entries(REMEDIES))('%s has its remedy with any wording', (code, [name, node, remedy]) => {
@@ -342,7 +350,9 @@ test('a secondary that has lost its link does not trust the attributes of the pr
 test('the check ignores a disabled VM unless it is named, and fails without a cluster', () => {
   const status = cluster({ instances: [], resource: 'target_role="Stopped"' });
   const local = { ...localInstanceOf({ phase: 'none' }), read_at_ms: 0 };
-  const vms = [{ resource: 'vm1', protection: protection(status, []), local, is_local: false }];
+  const vms = [
+    { resource: 'vm1', protection: protection(status, []), local, is_local: false, host_hazards: [] },
+  ];
   expect(obstacles({ cluster: status, vms }, false)).toEqual([]);
   expect(obstacles({ cluster: status, vms }, true)).toHaveLength(1);
   expect(obstacles({ cluster: 'not connected', vms: [] }, false)).toHaveLength(1);

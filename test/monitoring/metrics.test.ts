@@ -15,7 +15,10 @@ const witness = { armed: true, host: 'n3', reason: null, failover_waits: null };
 function metricsOf(engine: ReportedEngineStatus, more: Partial<Protection> = {}): Promise<string> {
   const local = { ...localInstanceOf({ ...reply, engine }), read_at_ms: 0 };
   const protection = { ...protectionOf(evidenceOf('vm1', 'down', local.report, [])), ...more };
-  return formatMetrics({ cluster: 'down', vms: [{ resource: 'vm1', protection, local, is_local: true }] });
+  return formatMetrics({
+    cluster: 'down',
+    vms: [{ resource: 'vm1', protection, local, is_local: true, host_hazards: [] }],
+  });
 }
 
 test('an engine of release 0.1.0 has no samples for the newer counters', async () => {
@@ -39,7 +42,7 @@ test.for(['0.2.0', '0.3.0'] as const)(
       typeof reply & { protection: Protection },
     ];
     const local = { ...localInstanceOf(status), read_at_ms: 0 };
-    const vms = [{ resource: 'vm1', protection: status.protection, local, is_local: true }];
+    const vms = [{ resource: 'vm1', protection: status.protection, local, is_local: true, host_hazards: [] }];
     const withoutValues = (text: string) => text.match(/^(?:# TYPE .*|kemari_\S+)/gm) ?? [];
     const before = withoutValues(released(release, 'metrics.txt'));
     expect(before).toContain('kemari_engine_up{vm="vm1"}');

@@ -25,7 +25,10 @@ const PROTECTED: Protection = {
 function overviewOf(change: Partial<Protection>): Overview {
   const local = { ...localInstanceOf({}), read_at_ms: 0 };
   const protection = { ...PROTECTED, ...change };
-  return { cluster: 'unused', vms: [{ resource: 'vm1', protection, local, is_local: false }] };
+  return {
+    cluster: 'unused',
+    vms: [{ resource: 'vm1', protection, local, is_local: false, host_hazards: [] }],
+  };
 }
 
 test.each<[string, Record<string, WitnessStatus>, Partial<WitnessStatus> | undefined]>([

@@ -28,6 +28,7 @@ test('missing and empty parameters use their defaults', () => {
     hold_mib: 4,
     ack_timeout: 3_000_000,
     freeze_timeout: 60_000_000,
+    max_delay: 0,
     disk_mode: 'auto',
     flush: 'strict',
     resync_rate: 0,

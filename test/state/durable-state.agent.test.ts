@@ -1,4 +1,4 @@
-import { mkdir, mkdtemp, readFile, readdir, rm, writeFile } from 'node:fs/promises';
+import { appendFile, mkdir, mkdtemp, readFile, readdir, rm, writeFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
@@ -107,7 +107,14 @@ async function tinyDisk(host: Host): Promise<string> {
   return folder;
 }
 
+/** Also takes the reserve, as a file system does that never overwrites in place. */
 async function fill(folder: string): Promise<void> {
+  await fillAroundReserve(folder);
+  await rm(`${folder}/vm1/state.json.reserve`, { force: true });
+  await appendFile(`${folder}/ballast`, Buffer.alloc(1 << 20)).catch(() => undefined);
+}
+
+async function fillAroundReserve(folder: string): Promise<void> {
   await writeFile(`${folder}/ballast`, Buffer.alloc(1 << 20)).catch(() => undefined);
 }
 
@@ -204,6 +211,22 @@ testWith('root')('a guest that runs keeps its score on a full disk', async () =>
   await rm(`${folder}/ballast`);
   await host.awaitState('protected', 2);
   expect((await host.status())['failure']).toBeNull();
+});
+
+testWith('root')('a full state folder is reported, and the reserve serves every write', async () => {
+  const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
+  const folder = await tinyDisk(host);
+  await host.run('start');
+  await host.awaitState('protected', 2);
+  await fillAroundReserve(folder);
+  const hazards = () => host.attribute('kemari-hazards-vm1');
+  await eventually('the hazard', async () => (await hazards())?.includes('ENOSPC') === true);
+  expect(await host.run('promote')).toMatchObject({ code: 0, reason: undefined });
+  expect(await host.state()).toMatchObject({ generation: 3, sync: 'solo' });
+  await host.setEngineScript({ status: { role: 'primary', state: 'protected', generation: 3 } });
+  await host.awaitState('protected', 3);
+  await rm(`${folder}/ballast`);
+  await eventually('the end of the hazard', async () => (await hazards()) === undefined);
 });
 
 testWith('root')('a read-only state folder refuses the start', async () => {

@@ -24,7 +24,14 @@ export type Condition = Omit<DatedCondition, 'since_ms'>;
 export interface ConditionEvidence {
   readonly engine: Pick<
     EngineStatus,
-    'state' | 'crash' | 'disks_wait_ms' | 'disks_refuse' | 'ack_wait_ms' | 'last_error' | 'last_error_cause'
+    | 'state'
+    | 'crash'
+    | 'disks_wait_ms'
+    | 'disks_refuse'
+    | 'ack_wait_ms'
+    | 'last_error'
+    | 'last_error_cause'
+    | 'avoided_peers'
   >;
   /** Why a health check or the guest agent indicates a broken guest. */
   readonly guest_problem?: Problem | string | undefined;
@@ -42,7 +49,7 @@ export function conditionOf(evidence: ConditionEvidence): Condition | undefined 
   return deriveProtection(state, {
     crashed: crash === null ? undefined : crashReason(crash),
     unhealthy: diskProblem(engine) ?? linkProblem(engine) ?? guest_problem,
-    replication: lastError(engine),
+    replication: avoidance(engine) ?? lastError(engine),
   });
 }
 
@@ -54,6 +61,13 @@ function crashReason(event: string): string {
 
 function lastError({ last_error, last_error_cause }: ConditionEvidence['engine']): Problem | undefined {
   return last_error === null ? undefined : { reason: last_error, cause: last_error_cause };
+}
+
+function avoidance({ state, avoided_peers = [] }: ConditionEvidence['engine']): Problem | undefined {
+  const [node] = avoided_peers;
+  if (state !== 'solo' || node === undefined) return undefined;
+  const reason = `${node} has delayed the replies beyond max_delay, and gets a replica again when it has recovered`;
+  return { reason, cause: { code: 'peer-avoided', node } };
 }
 
 function diskProblem(engine: ConditionEvidence['engine']): Problem | string | undefined {

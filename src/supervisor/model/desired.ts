@@ -22,6 +22,7 @@ export function desiredAttributes(model: Model, score: string | null, now: numbe
   const protection = model.operations.includes('stop') ? null : condition && formatCondition(condition);
   const reports = {
     cause: isActive(model) ? model.cause : model.cause && null,
+    hazards: isActive(model) ? model.hazards : model.hazards && null,
     protection: isHeld ? undefined : protection,
     ...{ last_failure, replaced, witness, advice, candidate, forced_boot, settings },
   };

@@ -39,10 +39,13 @@ export interface Model {
   /** It persists after a switchover. Two unhealthy hosts would otherwise pass the guest back and forth. */
   readonly host_warning?: string | null;
   readonly top_score_need?: TopScoreNeed;
+  /** The value of `max_delay` in effect. */
+  readonly max_delay_ms?: number;
 
   // Reports to the peers and the operator. Null deletes the attribute.
   readonly condition?: DatedCondition | null;
   readonly cause?: string | null;
+  readonly hazards?: string | null;
   readonly last_failure?: string | null;
   readonly replaced?: string | null;
   readonly witness?: string | null;

@@ -40,6 +40,7 @@ export const VALUES: Readonly<Record<ParameterName, Values>> = {
   hold_mib: { lasting: ['1', '16'] },
   ack_timeout: { lasting: ['2s', '5s'] },
   freeze_timeout: { lasting: ['0', '10s'] },
+  max_delay: { lasting: ['5s'] },
   disk_mode: { lasting: [`vda:${DISK_MODE}`], brief: ['auto', 'shared', 'replicated'] },
   flush: { brief: ['memory'] },
   resync_rate: { lasting: ['200', '1000'] },

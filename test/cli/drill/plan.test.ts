@@ -29,7 +29,13 @@ function evidence(placement: Placement, change: Partial<DrillEvidence> = {}, fla
       condition: undefined,
     }));
     const protection = protectionOf(evidenceOf(resource, cluster, undefined, published));
-    return { resource, protection, local: { ...localInstanceOf({}), read_at_ms: 0 }, is_local: false };
+    return {
+      resource,
+      protection,
+      local: { ...localInstanceOf({}), read_at_ms: 0 },
+      is_local: false,
+      host_hazards: [],
+    };
   });
   return {
     ...{ resource: 'vm1', fence: false, local_node: 'n2', overview: { cluster, vms } },

@@ -76,6 +76,7 @@ test('a stop deletes the attributes of the instance, but leaves the witness repo
     operations: ['stop'],
     replaced: 'vda',
     cause: 'no-space',
+    hazards: '[]',
     witness: '{}',
   } as const;
   const values = desiredAttributes(model('protected', stopping, { links: 'up' }), '10000', 1);

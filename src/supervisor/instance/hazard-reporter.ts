@@ -1,0 +1,57 @@
+import { monotonic } from '../../common/clock.js';
+import type { EngineStatus } from '../../engine/messages.js';
+import { formatHazards, type HostHazard } from '../../state/hazard-attribute.js';
+import type { SupervisorParts } from '../cluster/parts.js';
+import { describeDelay, ReplyDelay, type Delay } from '../health/reply-delay.js';
+import type { ReplicaWatch } from '../health/replica-watch.js';
+import { DirectoryProbe } from '../health/directory-probe.js';
+import { attributeText } from '../model/condition.js';
+
+/** Reports what is wrong with this host or with the secondary although the guest may be protected. */
+export class HazardReporter {
+  readonly #parts: SupervisorParts;
+  readonly #needs: ReplicaWatch;
+  readonly #directories: readonly DirectoryProbe[];
+  readonly #delay = new ReplyDelay();
+  #reported: readonly HostHazard[] = [];
+
+  constructor(parts: SupervisorParts, needs: ReplicaWatch) {
+    this.#parts = parts;
+    this.#needs = needs;
+    this.#directories = [parts.paths.state_dir, parts.paths.run_dir].map((path) => new DirectoryProbe(path));
+  }
+
+  get delay(): Delay | undefined {
+    return this.#delay.current;
+  }
+
+  /** Runs about once a second, with the last engine status. */
+  tick(engine: EngineStatus | undefined): void {
+    const { store, log } = this.#parts;
+    if (!store.isActive) return;
+    for (const directory of this.#directories) void directory.check();
+    this.#delay.see(engine?.state === 'protected' ? engine.totals?.delays : undefined, monotonic());
+    const [before, hazards] = [this.#reported, this.#hazards(engine?.peer.node ?? 'the secondary')];
+    const lacks = (list: readonly HostHazard[]) => (one: HostHazard) =>
+      !list.some(({ cause }) => cause?.code === one.cause?.code);
+    for (const { reason } of hazards.filter(lacks(before))) log.warn({ trouble: reason }, 'hazard');
+    for (const { reason } of before.filter(lacks(hazards)))
+      log.info({ trouble: reason }, 'the hazard has ended');
+    this.#reported = hazards;
+    store.update({ hazards: formatHazards(hazards) });
+  }
+
+  #hazards(peer: string): HostHazard[] {
+    const { node } = this.#parts.launch;
+    const [{ delay }, { lack }] = [this, this.#needs];
+    const problem = this.#directories.find((one) => one.problem !== undefined)?.problem;
+    const hazards: HostHazard[] = delay ? [describeDelay(delay, peer)] : [];
+    if (lack) {
+      const code = lack.is_lost ? 'image-lost' : 'need-missing';
+      hazards.push({ reason: `${node} runs the guest, but ${lack.reason}`, cause: { code } });
+    }
+    if (problem !== undefined)
+      hazards.push({ reason: `on ${node}, ${problem}`, cause: { code: 'directory-unwritable' } });
+    return hazards.map((one) => ({ ...one, reason: attributeText(one.reason) }));
+  }
+}
