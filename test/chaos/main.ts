@@ -1,5 +1,5 @@
 // npm run chaos: injects random faults under traffic. After each fault, the guest must be protected again with no lost
-// or repeated replies. A power cut then tests `kemari status --check`. With --admin, most steps are administrative
+// or repeated replies. A power cut of either node then tests `kemari status --check`. With --admin, most steps are administrative
 // actions.
 import { percentilesOf } from '../lab/traffic/answers.js';
 import { ProtectedGuest } from '../scenarios/protected-guest.js';
@@ -48,7 +48,7 @@ const command = [
 console.log(`seed ${seed}; to reproduce, run: ${command}`);
 const debian = pacemaker === '3.0' ? 'trixie' : undefined;
 const cluster = { ...(admin && ADMIN_CLUSTER), ...(witness && WITNESS_CLUSTER) };
-const guest = await ProtectedGuest.hosts({ ...cluster, own_clocks: true, debian });
+const guest = await ProtectedGuest.hosts({ ...cluster, own_clocks: true, small_directories: true, debian });
 const run = { interrupted: false };
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
   process.on(signal, () => {

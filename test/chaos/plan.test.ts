@@ -22,14 +22,14 @@ test('the seed determines the fault sequence', () => {
     expect(planOf(17, number, 'power of the').fault.name).toContain('power of the');
 });
 
-test('70 steps have every lasting fault once', () => {
+test('78 steps have every lasting fault once', () => {
   const lasting = (steps: number, named: string) =>
     Array.from({ length: steps }, (_, index) => planOf(17, index + 1, named).fault)
       .filter(({ lasts }) => lasts)
       .map(({ name }) => name);
   const all = faultsNamed('lasting').map(({ name }) => name);
-  expect(lasting(70, '').toSorted()).toEqual(all.toSorted());
-  expect(lasting(14, 'lasting').toSorted()).toEqual(all.toSorted());
+  expect(lasting(78, '').toSorted()).toEqual(all.toSorted());
+  expect(lasting(26, 'lasting').toSorted()).toEqual(all.toSorted());
 });
 
 test.for<[Partial<GuestKind>, string, number]>([

@@ -1,12 +1,13 @@
 // Derives each step's fault and timing from the seed.
 import fc from 'fast-check';
 import { FOLLOWER_FAULTS, whileComparing } from './compare.js';
-import type { Fault } from './fault.js';
+import { SIDES, type Fault, type Side } from './fault.js';
 import { FAULTS } from './faults.js';
 import { matchesName } from './former-names.js';
 import { DEFAULT_GUEST } from './guest.js';
 import { lastingFaults } from './lasting-faults.js';
 import { SEQUENCES } from './sequences.js';
+import { sickFaults } from './sick-faults.js';
 
 export interface Step {
   readonly fault: Fault;
@@ -14,17 +15,19 @@ export interface Step {
   readonly holds_ms: number;
   /** The duration of undisturbed traffic before the fault. */
   readonly rest_ms: number;
+  /** The node whose power is cut after a passing status check. */
+  readonly victim: Side;
 }
 
 /** One step in this many has a lasting fault. */
-const LASTING_PERIOD = 5;
+const LASTING_PERIOD = 3;
 
 const HOLDS_MS_MAX = 12_000;
 /** A fault without `end` needs no duration. This is the time in which its first effects show. */
 const UNTIMED_HOLDS_MS_MAX = 3000;
 
 export function faultsNamed(text: string, kind = DEFAULT_GUEST): readonly Fault[] {
-  const faults = [...FAULTS, ...SEQUENCES, ...lastingFaults(kind)];
+  const faults = [...FAULTS, ...SEQUENCES, ...lastingFaults(kind), ...sickFaults(kind)];
   return (kind.compare ? [...faults, ...FOLLOWER_FAULTS].map(whileComparing) : faults).filter(({ name }) =>
     matchesName(name, text),
   );
@@ -58,6 +61,7 @@ export function planOf(seed: number, number: number, named = '', kind = DEFAULT_
       fault: fc.constant(fault),
       holds_ms: fc.integer({ min: 50, max: fault.end ? HOLDS_MS_MAX : UNTIMED_HOLDS_MS_MAX }),
       rest_ms: fc.integer({ min: 0, max: 2000 }),
+      victim: fc.constantFrom(...SIDES),
     }),
   );
   return sample(step, seed, number);

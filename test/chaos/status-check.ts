@@ -1,9 +1,9 @@
-// The invariant of every chaos run: if `kemari status --check` passes, a power cut of the primary leaves the guest
-// reachable on the same connection.
+// The invariant of every chaos run: if `kemari status --check` passes, a power cut of the primary or of the secondary
+// leaves the guest reachable on the same connection.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { waitFor } from '../lab/wait-for.js';
 import type { ProtectedGuest } from '../scenarios/protected-guest.js';
-import { answersAgain, type Fault, type FaultContext } from './fault.js';
+import { answersAgain, otherSide, type Fault, type FaultContext, type Side } from './fault.js';
 import { assertFiltered } from './guest.js';
 import {
   SLOW_PACE,
@@ -27,6 +27,7 @@ export interface StatusCheck {
   readonly refusal: string | null;
   /** The longest gap between replies around the power cut. Null if the power was not cut. */
   readonly gap_ms: number | null;
+  readonly victim?: Side | undefined;
 }
 
 export interface CheckedOutcome extends Outcome {
@@ -36,6 +37,8 @@ export interface CheckedOutcome extends Outcome {
 export interface CheckedTiming extends FaultTiming {
   /** With false, a check that passes is not followed by a power cut. */
   readonly power_cuts: boolean;
+  /** The node whose power is cut. Default: the primary. */
+  readonly victim?: Side;
 }
 
 /** The subset of `kemari status --json` that explains the exit code. */
@@ -77,35 +80,43 @@ function waitUntilPassing(guest: ProtectedGuest): Promise<string> {
   return waitFor('kemari status --check to pass after the step', passes, RECOVERY);
 }
 
-/** Cuts the power of `primary`, and restores it when the guest has answered. Returns the gap between the replies. */
-async function cutPower(context: FaultContext, primary: string): Promise<number> {
+/** Cuts the power of `node`, and restores it when the guest has answered. Returns the gap between the replies. */
+async function cutPower(context: FaultContext, node: string): Promise<number> {
   const { guest, traffic } = context;
   const { lab } = guest;
-  const survivor = lab.node(guest.other(primary));
+  const survivor = lab.node(guest.other(node));
   // Slow fencing has its own faults. Here it would only lengthen every step.
   await survivor.run(['tee', FENCE_DELAY], { input: '0' });
   const since_ms = Date.now();
-  await lab.power.crash(primary);
-  await poweredOff(context, since_ms, [primary]);
+  await lab.power.crash(node);
+  await poweredOff(context, since_ms, [node]);
   // Cancel the reboot. The guest must become reachable without this host.
-  await lab.power.off(primary);
+  await lab.power.off(node);
   await answersAgain(context);
   await survivor.run(['rm', FENCE_DELAY]);
   await assertFiltered(guest, survivor.name);
-  await lab.power.on(primary);
+  await lab.power.on(node);
   return Math.round(traffic.answers.longestGap_ms(since_ms, Date.now()));
 }
 
 /** Tests what a passing check has promised. Returns the result of `cutPower`, or null without a power cut. */
-async function testPromise(context: FaultContext, primary: string, power_cuts: boolean) {
+async function testPromise(
+  context: FaultContext,
+  primary: string,
+  power_cuts: boolean,
+  victim: Side = 'primary',
+) {
   const { guest } = context;
   await guest.lab.note(primary, 'kemari status --check has passed');
   try {
     await Promise.all(guest.lab.nodes.map((node) => assertFiltered(guest, node)));
-    return power_cuts ? await cutPower(context, primary) : null;
+    return power_cuts ? await cutPower(context, victim === 'primary' ? primary : guest.other(primary)) : null;
   } catch (cause) {
     const why = cause instanceof Error ? cause.message : String(cause);
-    throw new Error(`kemari status --check passed with the primary ${primary}, but: ${why}`, { cause });
+    throw new Error(
+      `kemari status --check passed with the primary ${primary}, but the loss of the ${victim} failed: ${why}`,
+      { cause },
+    );
   }
 }
 
@@ -126,8 +137,8 @@ function checkedWhilePresent(fault: Fault, timing: CheckedTiming, results: Statu
       if ('refusal' in answer) return results.push({ when, refusal: answer.refusal, gap_ms: null });
       assertPlacement(fault, answer.primary !== context.primary);
       checked.then = 'either';
-      const gap_ms = await testPromise(context, answer.primary, timing.power_cuts);
-      return results.push({ when, refusal: null, gap_ms });
+      const gap_ms = await testPromise(context, answer.primary, timing.power_cuts, timing.victim);
+      return results.push({ when, refusal: null, gap_ms, victim: timing.victim });
     },
   };
   return checked;
@@ -157,18 +168,25 @@ export async function checkAfterStep(
   guest: ProtectedGuest,
   power_cuts: boolean,
   checks?: Checks,
+  victim: Side = 'primary',
 ): Promise<StatusCheck> {
   let gap_ms: number | null = null;
   const begin = async (context: FaultContext) => {
-    gap_ms = await testPromise(context, await waitUntilPassing(guest), power_cuts);
+    gap_ms = await testPromise(context, await waitUntilPassing(guest), power_cuts, victim);
     if (!power_cuts) return;
     // One waiting command takes less CPU time from the booting node than polling does.
-    await guest.lab.node(context.secondary).run(['kemari', 'status', '--wait', guest.resource], RECOVERY);
+    await guest.lab
+      .node(context[otherSide(victim)])
+      .run(['kemari', 'status', '--wait', guest.resource], RECOVERY);
     await fencingFinished(guest.lab, RECOVERY.timeout_ms);
   };
-  const fault: Fault = { name: 'status check', then: power_cuts ? 'moves' : 'stays', begin };
+  const fault: Fault = {
+    name: 'status check',
+    then: power_cuts && victim === 'primary' ? 'moves' : 'stays',
+    begin,
+  };
   await injectFault(guest, fault, { holds_ms: 0, pace: SLOW_PACE, is_planned: true }, checks);
-  return { when: 'after the step', refusal: null, gap_ms };
+  return { when: 'after the step', refusal: null, gap_ms, victim };
 }
 
 /** Runs a whole step: `injectChecked`, then `checkAfterStep`. */
@@ -178,13 +196,13 @@ export async function injectAndCheckStatus(
   timing: CheckedTiming,
 ): Promise<CheckedOutcome> {
   const outcome = await injectChecked(guest, fault, timing);
-  const last_check = await checkAfterStep(guest, timing.power_cuts);
+  const last_check = await checkAfterStep(guest, timing.power_cuts, undefined, timing.victim);
   return { ...outcome, status_checks: [...outcome.status_checks, last_check] };
 }
 
-export function describeCheck({ when, refusal, gap_ms }: StatusCheck): string {
+export function describeCheck({ when, refusal, gap_ms, victim = 'primary' }: StatusCheck): string {
   if (refusal !== null) return `${when}: --check refused (${refusal})`;
-  return `${when}: --check passed${gap_ms === null ? '' : `, power cut with ${gap_ms} ms downtime`}`;
+  return `${when}: --check passed${gap_ms === null ? '' : `, power cut of the ${victim} with ${gap_ms} ms downtime`}`;
 }
 
 /** Counts the results of a run. */

@@ -29,6 +29,8 @@ export interface LabSettings {
   readonly boot_delay_ms: number;
   /** Gives each host an adjustable wall clock. */
   readonly own_clocks: boolean;
+  /** Puts each of Kemari's directories on a small file system, so that a test can fill it. */
+  readonly small_directories: boolean;
   /** The Debian release of the nodes, built by debian/build.sh. Defaults to the host system. */
   readonly debian: string | undefined;
   /** The cluster runs in dom0. Its nodes may use Xen, and a power failure destroys their domains. */
@@ -56,6 +58,7 @@ export interface LabOptions {
    */
   consensus_ms?: number;
   own_clocks?: boolean;
+  small_directories?: boolean;
   debian?: string | undefined;
   xen?: boolean;
 }
@@ -82,6 +85,7 @@ export function labSettings(given: LabOptions = {}): LabSettings {
   return {
     ...{ nodes, spare_nodes, own_clocks, debian, xen, qdevice, qdevice_timeout_ms, fence_duration_s },
     ...{ default_timers, token_ms, token_coefficient_ms, consensus_ms, boot_delay_ms },
+    small_directories: options.small_directories ?? false,
     rings: links === 2 ? ['ring', 'ring1'] : ['ring'],
   };
 }

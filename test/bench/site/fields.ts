@@ -14,6 +14,7 @@ const FIELDS = [
   ],
   ['large_redis_ratio', 'Redis ratio with 1 GiB of data', '× small set', 'large-redis', { least: 0.8 }],
   ['distant_latency_ratio', 'latency that a 4 ms link adds', '× round trip', 'distant', { most: 1.3 }],
+  ['lossy_rate_ratio', 'echo rate with 1% packet loss', '× without', 'lossy', { least: 0.6 }],
 ] as const;
 
 export const SITE_FIELD_NAMES = FIELDS.map(([name]) => name);

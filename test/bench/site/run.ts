@@ -8,6 +8,7 @@ import type { Testbed } from '../testbed/testbed.js';
 import { distant } from './distant.js';
 import { largeRedis } from './large-redis.js';
 import { largeState } from './large-state.js';
+import { lossy } from './lossy.js';
 import { ramTimes } from './ram-times.js';
 import { slowDisk } from './slow-disk.js';
 import { sparseSync } from './sparse-sync.js';
@@ -18,6 +19,7 @@ export const SITE: readonly StandaloneBenchmark[] = [
   sparseSync,
   largeRedis,
   distant,
+  lossy,
   ramTimes,
 ];
 

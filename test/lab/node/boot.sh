@@ -25,6 +25,11 @@ if [ "$hypervisor" = xen ]; then
 	mkdir /run/xen
 fi
 mount -t tmpfs -o mode=1777 tmpfs /dev/shm
+# The option small_directories.
+if mountpoint -q "$disk/upper/var/lib/kemari"; then
+	for folder in /var/lib/kemari /var/log/kemari; do mount --bind "$disk/upper$folder" "$folder"; done
+	mount --mkdir -t tmpfs -o size=64m,mode=755 tmpfs /run/kemari
+fi
 # Give all processes on the node an adjustable wall clock.
 if [ -e "$disk/../wall-clock.so" ]; then
 	echo 0 >/run/clock

@@ -1,5 +1,6 @@
 // The power controller process. It builds the network, serves fence agents on the management network and serves the
 // test on a Unix socket. EOF on stdin shuts the cluster down.
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, existsSync } from 'node:fs';
 import { cp, mkdir, readFile } from 'node:fs/promises';
@@ -30,6 +31,18 @@ function record(event: string, node: string): void {
 
 const names = machineNames(settings);
 for (const file of files) await cp(join(run, file), join(run, 'disks', file));
+// These file systems outlive a boot of their node. boot.sh mounts them there.
+for (const name of settings.small_directories ? names : [])
+  for (const folder of ['var/lib/kemari', 'var/log/kemari'])
+    execFileSync('mount', [
+      '--mkdir',
+      '-t',
+      'tmpfs',
+      '-o',
+      'size=64m,mode=755',
+      'tmpfs',
+      join(run, 'disks', name, 'upper', folder),
+    ]);
 await buildSwitch();
 listen((guest, node) => {
   record(`hears ${guest}`, node);
