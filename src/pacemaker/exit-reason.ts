@@ -18,12 +18,40 @@ export function asciiText(text: string): string {
     .replaceAll(/[^ -~]/gu, '?');
 }
 
+/** EXIT_REASON_MAX_LEN of Pacemaker's services library. */
+const EXIT_REASON_BYTES = 128;
+
+/** The programs that messages tell the operator to run. Any other program counts if an option follows its name. */
+const PROGRAMS =
+  'kemari|pcs|crm\\w*|stonith_admin|corosync-\\w+|virsh|xl|qemu-img|rbd|cryptsetup|ovs-vsctl|ip|systemctl|modprobe|' +
+  'apt-get|dnf|zypper|chmod|chown|mkdir|cp|mv|rm';
+/** A command at the end of a text. Punctuation or a parenthesis after the command would show that it is complete. */
+const OPEN_COMMAND = new RegExp(
+  `(?<=^|[ (])(?:${PROGRAMS}|[\\w-]+(?= --?[a-z]))(?: (?!\\()\\S*[^\\s,;:.)])*$`,
+);
+
+/** Shortens a text between two words, and never within a command. A partial command may do harm when it is run. */
+export function shorten(text: string, length: number): string {
+  if (text.length <= length) return text;
+  const end = text.lastIndexOf(' ', length);
+  if (end <= 0) return text.slice(0, length);
+  const nextWord = /^ [^ ,;:)]*/.exec(text.slice(end))?.[0].replace(/\.$/, '') ?? '';
+  const command = OPEN_COMMAND.exec(text.slice(0, end) + nextWord);
+  const kept = text.slice(0, Math.min(command?.index ?? end, end)).replace(/[ ,;:(]+$/, '');
+  return `${kept} ...`.length <= length ? `${kept} ...` : kept;
+}
+
 /**
- * Formats an OCF 1.1 exit reason. Pacemaker keeps the first 128 bytes. It displays `<` as `&lt;`, so angle brackets
- * become square brackets.
+ * Formats an OCF 1.1 exit reason. Pacemaker displays `<` as `&lt;`, so angle brackets become square brackets.
+ *
+ * Pacemaker stores the last exit reason of an action, and cuts it at any byte. A long reason is therefore followed by a
+ * shortened one. The first remains for Pacemaker's log, for pcs and for manual calls.
  */
 export function exitReasonLine(reason: string): string {
-  return `ocf-exit-reason:${asciiText(oneLine(reason)).replaceAll('<', '[').replaceAll('>', ']')}\n`;
+  const whole = asciiText(oneLine(reason)).replaceAll('<', '[').replaceAll('>', ']');
+  return [...new Set([whole, shorten(whole, EXIT_REASON_BYTES)])]
+    .map((one) => `ocf-exit-reason:${one}\n`)
+    .join('');
 }
 
 export function writeExitReason(reason: string): void {

@@ -10,3 +10,33 @@ test('a reason is one line, without what Pacemaker would escape', () => {
 test('a reason is ASCII, so that Pacemaker cannot cut it within a character', () => {
   expect(exitReasonLine('Grüße… 90 °C \uFFFD \ud83d 漢 ＜')).toBe('ocf-exit-reason:Gru?e... 90 C ? ? ? [\n');
 });
+
+/** What Pacemaker stores: 128 bytes of the last exit reason. */
+const stored = (reason: string): string =>
+  (exitReasonLine(reason).trimEnd().split('ocf-exit-reason:').at(-1) ?? '').slice(0, 128);
+
+test.each([
+  ['create it (', 'truncate -s 512M /var/lib/images/vm1.img', ')'],
+  ['only if it is powered off, run: ', 'stonith_admin --confirm node-b.example.com', ''],
+  ['run ', 'pcs resource ban vm1-clone n2 && kemari invalidate vm1', ', then wait'],
+  ['run ', 'apt-get install qemu-utils', ' (it is missing)'],
+  ['', "pcs resource update vm1 sync_address='n1:10.0.0.1;n2:10.0.0.2'", '; then wait'],
+])('Pacemaker stores "%s%s" whole or not at all', (before, command, after) => {
+  const program = command.split(' ')[0] ?? '';
+  for (let length = 1; length < 110; length++) {
+    const cause = `/${'x'.repeat(length)} was not found`;
+    const head = `${cause}: ${before}${command}`;
+    const kept = stored(`${head}${after}`);
+    expect(kept).toContain(cause);
+    if (head.length < 128) expect(kept).toContain(command);
+    else if (kept.includes(program)) expect(kept).toContain(command);
+  }
+});
+
+test('a long reason stays whole in the log, and Pacemaker stores its first words', () => {
+  const reason = `the script failed: ${'unreachable '.repeat(20)}guest`;
+  expect(exitReasonLine(reason)).toContain(`ocf-exit-reason:${reason}\n`);
+  expect(stored(reason)).toBe(`the script failed: ${'unreachable '.repeat(8)}unreachable`);
+  expect(stored(`the script failed: ${'x'.repeat(200)}`)).toBe('the script failed ...');
+  expect(stored('x'.repeat(200))).toBe('x'.repeat(128));
+});

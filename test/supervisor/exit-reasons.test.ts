@@ -3,6 +3,7 @@
 import { expect, test } from 'vitest';
 import type { EngineStatus } from '../../src/engine/messages.js';
 import { decide } from '../../src/fencing/decide.js';
+import { shorten } from '../../src/pacemaker/exit-reason.js';
 import { CONSTRAINT_REMEDY } from '../../src/pacemaker/fencing-constraint.js';
 import { clearColdStart, clearHotPromotion } from '../../src/fencing/promotion/clearance.js';
 import type { Evidence } from '../../src/fencing/evidence.js';
@@ -22,7 +23,7 @@ const NEXT = GENERATION + 1;
 const MANUAL = 'see docs/troubleshooting.md';
 const FORCE = `kemari force-boot ${RESOURCE} on the node to keep`;
 
-const truncate = (reason: string) => Buffer.from(reason).subarray(0, 128).toString();
+const truncate = (reason: string) => shorten(reason, 128);
 const reasonOf = ({ kind, reason }: { readonly kind: string; readonly reason?: string }) => reason ?? kind;
 
 const persisted = { generation: GENERATION, owner: PEER, outdated_through: 0, writable: true };

@@ -4,7 +4,7 @@ import { limits } from '../../common/limits.js';
 import { printable } from '../../common/printable.js';
 import { asProblem, optionalCause, type Problem } from '../../common/reason-code.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
-import { asciiText } from '../../pacemaker/exit-reason.js';
+import { asciiText, shorten } from '../../pacemaker/exit-reason.js';
 import { formatTimestamp } from './status-attribute.js';
 import { deriveProtection, primaryConditions } from './protection.js';
 
@@ -106,7 +106,7 @@ function kindOf({ name }: Condition): string {
 
 /** Makes external text safe and short enough for a node attribute. */
 export function attributeText(text: string): string {
-  return asciiText(printable(text)).slice(0, limits.attribute_reason_characters);
+  return shorten(asciiText(printable(text)), limits.attribute_reason_characters);
 }
 
 export function formatCondition({ name, since_ms, reason }: DatedCondition): string {
