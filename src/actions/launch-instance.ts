@@ -47,7 +47,7 @@ export async function launchInstance(
   const values = valuesOf(resource, chosen.texts);
   const report = await inspectConfig(values.config, { qemu_commandline: values.allow_qemu_commandline });
   const vm = requireVm(report, values.config);
-  await checkRequirements(await withoutReplacedMedia(vm, paths), values);
+  await checkRequirements(await withoutReplacedMedia(vm, paths), values, paths);
   const notPromotable = cib && notPromotableReason(cib, env);
   if (notPromotable !== undefined) {
     // This code stops the resource on every node. That is harmless here, because no guest can be running.

@@ -30,7 +30,7 @@ export async function restartBeforeBoot(paths: ResourcePaths, given: Environment
   try {
     const values = readParameters(env);
     const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
-    await checkRequirements(await withoutReplacedMedia(vm, paths), values);
+    await checkRequirements(await withoutReplacedMedia(vm, paths), values, paths);
   } catch (error) {
     writeAll(2, `${messageOf(error)}: the previous values remain in effect\n`);
     return;

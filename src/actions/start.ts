@@ -22,6 +22,7 @@ export async function start(env: Environment): Promise<number> {
     return await startInstance(env, 'action');
   } catch (error) {
     await recordStartFailure(paths, messageOf(error));
+    await (await import('./await-storage.js')).spawnStorageWait(paths, env, error);
     throw error;
   }
 }

@@ -36,7 +36,8 @@ async function validate(env: Environment): Promise<number> {
   const context = (env['OCF_RESOURCE_INSTANCE'] ?? '') === '' ? undefined : contextOf(env);
   if (checkLevel(env) < 10) return exitCode.ok;
   const vm = await readVerifiedVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
-  await checkRequirements(context ? await withoutReplacedMedia(vm, context.paths) : vm, values);
+  const paths = context?.paths;
+  await checkRequirements(paths ? await withoutReplacedMedia(vm, paths) : vm, values, paths);
   await checkHostSupport(vm, hostProbes());
   await checkDiskAccess(vm.disks);
   const libraries = libraryDir(env);

@@ -114,7 +114,8 @@ async function inspect({ id, environment }: VmSettings, engine: EngineStatus | u
     const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
     // A running instance rejects these values or leaves them pending, but they fail the next cold start.
     replicatedDisks(vm, values);
-    const files = checkFiles(await withoutReplacedMedia(vm, pathsOf(id, process.env)), values);
+    const paths = pathsOf(id, process.env);
+    const files = checkFiles(await withoutReplacedMedia(vm, paths), values, paths);
     // Storage that hangs must not hold back the other findings.
     const file_error = await bounded(`checking the files of ${id}`, files, limits.cluster_tool_ms).then(
       () => undefined,

@@ -165,6 +165,11 @@ export const limits = {
   /** How long a deferred start waits for the promotion of the replica, and its poll interval. */
   deferred_start_ms: 10_000,
   deferred_start_poll_ms: 500,
+  /** Poll interval for the missing file of a failed start, and how long the wait lasts once the cluster shows no failure. */
+  storage_poll_ms: 5_000,
+  storage_forget_ms: 60_000,
+  /** The difference between the wall clocks of two nodes from which doctor reports it. */
+  clock_offset_s: 5,
   /** Interval for verifying that a node attribute still exists. The score is verified every second time. */
   verify_ms: 30_000,
   /** Time for a lost link to reconnect before the primary prepares to run unprotected. */

@@ -1,6 +1,7 @@
 import { constants } from 'node:fs';
 import { access, stat } from 'node:fs/promises';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
+import type { ResourcePaths } from '../common/paths.js';
 import { isRaw, type Image } from '../domain/disk-source.js';
 import type { Disk, Vm } from '../domain/vm.js';
 import { systemBios, videoBios } from '../host/bios.js';
@@ -9,7 +10,6 @@ import { mountsOf } from '../host/mounts.js';
 import { installedEmulator, isExecutable } from '../host/qemu.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
 import { replicatedDisks } from './replicated-disks.js';
-import { creationCommand } from './disk-location.js';
 import { checkScripts } from './scripts.js';
 import { checkSecrets } from './secrets.js';
 import { STORAGE_DAEMON, qemuOf } from './engine-spec.js';
@@ -18,10 +18,23 @@ import { checkSyncKey } from './sync-key.js';
 import { checkSwtpm } from './tpm-file.js';
 import { checkXen } from './xen-support.js';
 
-/** @throws AgentError missing-requirement if this host lacks a file that the VM needs, or the key is not private. */
-export async function checkRequirements(vm: Vm, values: ParameterValues): Promise<void> {
+type StatePath = Pick<ResourcePaths, 'state'>;
+
+/** Whether an instance has started on this node before, so that its files have existed. An unreadable state counts. */
+export async function hasRunHere({ state }: StatePath): Promise<boolean> {
+  return await access(state).then(
+    () => true,
+    (error: unknown) => systemCodeOf(error) !== 'ENOENT',
+  );
+}
+
+/**
+ * @param paths absent if the resource does not exist yet
+ * @throws AgentError missing-requirement if this host lacks a file that the VM needs, or the key is not private.
+ */
+export async function checkRequirements(vm: Vm, values: ParameterValues, paths?: StatePath): Promise<void> {
   if (vm.xen) await checkXen(vm);
-  await checkFiles(vm, values);
+  await checkFiles(vm, values, paths);
   await checkSecrets(vm.disks);
   if (vm.tpm) await checkSwtpm();
   if (values.transport === 'tls') await checkSyncKey(values.key);
@@ -31,7 +44,7 @@ export async function checkRequirements(vm: Vm, values: ParameterValues): Promis
  * Checks the images, the firmware, QEMU's programs and the scripts. Changes nothing.
  * @throws AgentError missing-requirement
  */
-export async function checkFiles(vm: Vm, values: ParameterValues): Promise<void> {
+export async function checkFiles(vm: Vm, values: ParameterValues, paths?: StatePath): Promise<void> {
   if (!vm.xen) await checkEmulator(vm);
   for (const cdrom of vm.cdroms) await checkMedium(cdrom);
   const readable = { loader: vm.firmware, kernel: vm.kernel, initrd: vm.initrd };
@@ -46,10 +59,11 @@ export async function checkFiles(vm: Vm, values: ParameterValues): Promise<void>
     });
   }
   const copied = replicatedDisks(vm, values);
+  const isKnown = paths !== undefined && (await hasRunHere(paths));
   for (const disk of vm.disks) {
-    await checkDisk(disk, copied.has(disk.name));
+    await checkDisk(disk, isKnown ? 'known' : copied.has(disk.name) ? 'replicated' : 'shared');
     for (const base of disk.backing ?? [])
-      await checkDisk({ ...base, name: disk.name, read_only: true }, false);
+      await checkDisk({ ...base, name: disk.name, read_only: true }, isKnown ? 'known' : 'shared');
   }
   if (!vm.disks.every(isRaw) || vm.nvram?.format === 'qcow2') await checkStorageDaemon();
   if (vm.nvram) await checkNvram(vm.nvram);
@@ -94,20 +108,22 @@ async function checkStorageDaemon(): Promise<void> {
   });
 }
 
-/** Explains how to create the storage for a disk replica. */
-function howToMake(path: string, image: Image): string {
-  if (image.encryption) return 'create it as "Encrypted disks" in docs/storage.md describes';
-  if (path.startsWith('/dev/'))
-    return `create a zeroed volume of the peer's size (lvcreate, then blkdiscard -z ${path})`;
-  const command = isRaw(image) ? `truncate -s 10G ${path}` : creationCommand(image, path, '10G');
-  return `create an empty image of the peer's size (${command})`;
+/** `known`: the disk may have the guest's newest data, so no remedy may create a blank one. The other kinds are new here. */
+type DiskKind = 'known' | 'replicated' | 'shared';
+
+const CHECK_MOUNT = 'check that its storage is mounted; see docs/troubleshooting.md';
+
+/** The remedy names no command, because a new node does not know the size of the disk. */
+function remedyForMissing(kind: DiskKind, { encryption }: Image): string {
+  if (kind === 'known') return CHECK_MOUNT;
+  if (kind === 'shared') return 'attach the shared storage on this host';
+  return encryption
+    ? 'create it as "Encrypted disks" in docs/storage.md describes'
+    : `create a blank disk of the peer's size; see "Replicated disks" in docs/storage.md`;
 }
 
 /** Does not open the disk, because the peer may be writing to it. */
-async function checkDisk(
-  disk: Image & Pick<Disk, 'name' | 'read_only'>,
-  isReplicated: boolean,
-): Promise<void> {
+async function checkDisk(disk: Image & Pick<Disk, 'name' | 'read_only'>, kind: DiskKind): Promise<void> {
   const { name, source, read_only } = disk;
   // The engine checks network sources.
   if (source.kind !== 'local') return;
@@ -116,7 +132,7 @@ async function checkDisk(
     new AgentError('missing-requirement', `disk ${name}: ${path} ${why}`, { cause });
   const found = await stat(path).catch((error: unknown) => {
     throw failure(
-      `was not found (${systemCodeOf(error) ?? messageOf(error)}): ${isReplicated ? howToMake(path, disk) : 'attach the shared storage on this host'}`,
+      `was not found (${systemCodeOf(error) ?? messageOf(error)}): ${remedyForMissing(kind, disk)}`,
       error,
     );
   });
@@ -124,7 +140,7 @@ async function checkDisk(
     throw failure('is not a file or a block device: correct the path');
   if (found.isFile() && found.size === 0)
     throw failure(
-      `is empty: ${isRaw(disk) ? `set its size (truncate -s 10G ${path})` : `create an image (${creationCommand(disk, path, '10G')})`}`,
+      `is empty: ${kind === 'shared' ? "copy the guest's image there, or create one with qemu-img" : remedyForMissing(kind, disk)}`,
     );
   await access(path, read_only ? constants.R_OK : constants.R_OK | constants.W_OK).catch((error: unknown) => {
     throw failure(

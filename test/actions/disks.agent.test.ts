@@ -80,7 +80,7 @@ test('an unusable disk is reported with its name, path and remedy', async () => 
   for (const [path, why] of [
     ['/nowhere/vm1.img', 'was not found (ENOENT): attach the shared storage on this host'],
     [host.folder, 'is not a file or a block device: correct the path'],
-    [empty, `is empty: set its size (truncate -s 10G ${empty})`],
+    [empty, "is empty: copy the guest's image there, or create one with qemu-img"],
   ] as const) {
     await describeDisk(host, path);
     for (const action of ['validate-all', 'start'])
@@ -88,6 +88,24 @@ test('an unusable disk is reported with its name, path and remedy', async () => 
         code: 5,
         reason: `disk vda: ${path} ${why}`,
       });
+  }
+});
+
+test('only a node that has never had a replicated disk is told to create it', async () => {
+  const host = await Host.create();
+  const path = join(host.folder, 'vm1.img');
+  await describeDisk(host, path);
+  const env = { OCF_RESKEY_disk_mode: 'replicated', OCF_CHECK_LEVEL: '10' };
+  expect((await host.run('start', env)).reason).toContain("create a blank disk of the peer's size");
+  await mkdir(host.paths.state_dir, { recursive: true });
+  const state = { ...initialState('6f1c1d2e-3a4b-4c5d-8e6f-7a8b9c0d1e2f'), generation: 3, sync: 'solo' };
+  await writeFile(host.paths.state, JSON.stringify(state));
+  const missing = await host.run('validate-all', env);
+  await writeFile(path, '');
+  for (const { code, stderr } of [missing, await host.run('start', env)]) {
+    expect(code).toBe(5);
+    expect(stderr).toContain('check that its storage is mounted');
+    expect(stderr).not.toMatch(/create|truncate/);
   }
 });
 

@@ -81,8 +81,17 @@ test.each<[cause: string, remedy: string, produce: () => unknown]>([
   ['was not found', 'attach the shared storage on this host', check({ disks })],
   [
     'was not found',
-    "create an empty image of the peer's size",
+    "create a blank disk of the peer's size",
     check({ disks }, { OCF_RESKEY_disk_mode: 'replicated' }),
+  ],
+  [
+    'start failed: disk vda',
+    'check that its storage is mounted',
+    async () => {
+      const known = { state: fileURLToPath(import.meta.url) };
+      const checking = checkRequirements({ ...example, disks }, readParameters(env), known);
+      return `start failed: ${await checking.then(String, messageOf)}`;
+    },
   ],
   [
     'cannot be run',
@@ -129,7 +138,7 @@ test.each<[cause: string, remedy: string, produce: () => unknown]>([
   ],
 ])('"%s" and "%s" fit in the exit reason', async (cause, remedy, produce) => {
   const reason = await Promise.resolve().then(produce).then(String, messageOf);
-  const kept = Buffer.from(exitReasonLine(reason).replace('ocf-exit-reason:', '')).toString('utf8', 0, 128);
+  const kept = exitReasonLine(reason).split('ocf-exit-reason:').at(-1)?.slice(0, 128);
   expect(kept).toContain(cause);
   expect(kept).toContain(remedy);
 });

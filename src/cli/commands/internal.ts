@@ -72,4 +72,10 @@ export const internalCommands: readonly Command[] = [
     kind: 'internal',
     run: async (env) => (await import('../../actions/start.js')).finishStart(env),
   },
+  {
+    name: 'await-storage',
+    summary: 'Repeat a failed start when its missing file appears',
+    kind: 'internal',
+    run: async (env) => (await import('../../actions/await-storage.js')).awaitStorage(env),
+  },
 ];
