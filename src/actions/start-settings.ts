@@ -2,7 +2,7 @@
 //
 // If no guest runs, they are the configured ones, and an invalid value fails the start. Otherwise the instance must be able
 // to hold a replica. It takes the cold-boot parameters from the running guest, and replaces each unusable value with one
-// that has worked. Its supervisor then reports the differences.
+// that has worked. Its supervisor then reports the differences. A sync address that the host lacks never fails the start.
 import { once } from 'node:events';
 import { access } from 'node:fs/promises';
 import { createServer } from 'node:net';
@@ -15,6 +15,7 @@ import { descendants, type Element } from '../common/xml.js';
 import { checkScripts } from '../config/scripts.js';
 import type { SyncEndpoints } from '../config/sync-endpoints.js';
 import { checkSyncKey } from '../config/sync-key.js';
+import { lacksAddress } from '../host/local-address.js';
 import { isRunByPacemaker } from '../pacemaker/environment.js';
 import {
   coldBootNames,
@@ -106,21 +107,31 @@ export async function chooseUsableEndpoints(
   if (!running) return await choose(texts);
   const { last } = running;
   const node = await nodeOf(env);
-  const choices = [
-    () => choose(texts),
+  const configured = () => choose(texts);
+  const previous =
     last &&
-      (() =>
-        Promise.resolve({
-          ...{ node, ends: last.ends, port: last.port, corosync_link: undefined },
-          texts: withAddresses(last.values),
-        })),
-    () => choose(withAddresses(running.values)),
-  ];
-  return await firstUsable(choices, async (choice) => {
-    const chosen = await choice();
-    await checkListen(chosen.ends.listen);
-    return chosen;
-  });
+    (() =>
+      Promise.resolve({
+        ...{ node, ends: last.ends, port: last.port, corosync_link: undefined },
+        texts: withAddresses(last.values),
+      }));
+  try {
+    return await firstUsable(
+      [configured, previous, () => choose(withAddresses(running.values))],
+      async (choice) => {
+        const chosen = await choice();
+        await checkListen(chosen.ends.listen);
+        return chosen;
+      },
+    );
+  } catch (error) {
+    // The engine waits for a missing address. The previous one comes first, because the configured one may be mistyped.
+    return await firstUsable([previous, configured], async (choice) => {
+      const chosen = await choice();
+      if (await lacksAddress(chosen.ends.listen.address)) return chosen;
+      throw error;
+    });
+  }
 }
 
 /** The peers for the fencing decisions. A node that has lost its sync address may still have the newest disks. */

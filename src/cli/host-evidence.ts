@@ -21,6 +21,7 @@ import type { EngineStatus } from '../engine/messages.js';
 import { swtpmProfileRemedy } from '../host/apparmor.js';
 import { listBridges } from '../host/bridges.js';
 import { findDefinedDomain } from '../host/libvirt.js';
+import { lacksAddress } from '../host/local-address.js';
 import { resolvePath } from '../host/mounts.js';
 import { hostProbes } from '../host/probes.js';
 import { availableMemoryMib, kvmProblem } from '../host/resources.js';
@@ -75,6 +76,9 @@ export async function collectHostEvidence(
   const peers = new Map(
     here.flatMap(({ addresses }) => [...addresses].map(([peer, address]) => [address, peer] as const)),
   );
+  const missing_addresses: string[] = [];
+  for (const address of new Set(here.flatMap(({ addresses }) => addresses.get(node) ?? [])))
+    if (await lacksAddress(address)) missing_addresses.push(address);
   const keys = new Set(here.flatMap(({ vm }) => keyOf(vm) ?? []));
   const keyProblem = (path: string) => checkSyncKey(path).then(() => null, messageOf);
   return {
@@ -88,6 +92,7 @@ export async function collectHostEvidence(
     available_mib: await availableMemoryMib(),
     bridges: await listBridges().catch(messageOf),
     keys: new Map(await Promise.all([...keys].map(async (path) => [path, await keyProblem(path)] as const))),
+    missing_addresses,
     links: await Promise.all(
       [...peers]
         .filter(([, peer]) => peer !== node)

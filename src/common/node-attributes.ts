@@ -55,7 +55,7 @@ export const NODE_ATTRIBUTES = {
   candidate: { name: 'kemari-candidate-RESOURCE', write: 'private', lifetime: 'node', is_restored: true },
   /** The contents of forced-boot.json. */
   forced_boot: { name: 'kemari-forced-RESOURCE', write: 'private', lifetime: 'node', is_restored: true },
-  /** The next step while the operator must choose a copy. */
+  /** The reason and the next step while the node does not boot the guest or gets no replica. */
   advice: { name: 'kemari-advice-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
   /** The settings that the instance uses. Each pass of the settings reconciler repeats a missing value. */
   settings: { name: 'kemari-settings-RESOURCE', write: 'private', lifetime: 'node', is_restored: false },

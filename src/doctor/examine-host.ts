@@ -50,6 +50,8 @@ export interface HostEvidence {
   readonly bridges: readonly string[] | string;
   /** The sync keys by path, each with its problem or null. */
   readonly keys: ReadonlyMap<string, string | null>;
+  /** The sync addresses of this node that the host lacks. */
+  readonly missing_addresses?: readonly string[];
   readonly links: readonly (LinkMeasurement & { readonly peer: string; readonly address: string })[];
   readonly vms: readonly HostVm[];
 }
@@ -75,6 +77,7 @@ export function examineHost(host: HostEvidence): readonly Finding[] {
     ...about('memory', examineMemory(host)),
     ...about('bridges', [...examineBridges(host), ...examinePorts(host)]),
     ...about('sync key', examineKeys(host)),
+    ...about('sync address', (host.missing_addresses ?? []).map(examineMissingAddress)),
     ...host.links.map((link) => ({ about: `sync link to ${link.peer}`, ...examineLink(link) })),
     ...(host.rdma ?? []).flatMap(({ id, reason }) => about(`RDMA of ${id}`, [examineRdma(reason)])),
     ...host.vms.flatMap((vm) => about(`domain of ${vm.id}`, examineDomain(vm))),
@@ -145,6 +148,13 @@ function examineKeys({ keys }: HostEvidence): Result[] {
     problem === null
       ? good(`${path} is valid and private`)
       : bad(problem, `install the other node's ${path} with mode 600`),
+  );
+}
+
+function examineMissingAddress(address: string): Result {
+  return bad(
+    `this host lacks the address ${address}: guests run without a replica`,
+    'bring up the sync interface, or correct the parameter sync_address or the node attribute kemari-sync-address',
   );
 }
 

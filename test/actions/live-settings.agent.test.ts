@@ -107,6 +107,19 @@ test('beside a running guest, a start replaces invalid and pending values', asyn
   expect(await rejected(host)).toEqual(expect.arrayContaining(['hold_mib', 'key', 'monitor_scripts']));
 });
 
+test('beside a running guest, a node without its sync address starts and publishes the cause', async () => {
+  const host = await Host.create();
+  const sync_address = 'n1:192.0.2.1;n2:10.77.2.2';
+  await runGuestOnPeer(host, { sync_address });
+  expect(await host.run('start', { ...LOCAL, OCF_RESKEY_sync_address: sync_address })).toMatchObject({
+    code: 0,
+  });
+  expect((await readSpec(host.paths)).listen.address).toBe('192.0.2.1');
+  await expect
+    .poll(() => host.attribute('kemari-advice-vm1'), { timeout: 30_000 })
+    .toContain('n1 lacks its sync address 192.0.2.1');
+});
+
 test.each([
   ['applies a pending value', { OCF_RESKEY_tracker: 'compare' }, 'compare'],
   [

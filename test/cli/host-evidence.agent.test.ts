@@ -10,6 +10,7 @@ import { Host, type DomainOverrides } from '../fixtures/host.js';
 async function domainProblems(
   parameters: Readonly<Record<string, string>>,
   domain: DomainOverrides = {},
+  subject = 'domain',
 ): Promise<readonly Finding[]> {
   const host = await Host.create();
   await host.writeDomain(domain);
@@ -21,7 +22,7 @@ async function domainProblems(
   const vm = { id: 'vm1', environment } as unknown as VmSettings;
   const evidence = await collectHostEvidence([await syncAddressesOf(vm)], { vms: [] } as unknown as Overview);
   return examineHost(evidence).filter(
-    ({ about, verdict }) => about.startsWith('domain') && verdict !== 'good',
+    ({ about, verdict }) => about.startsWith(subject) && verdict !== 'good',
   );
 }
 
@@ -39,6 +40,17 @@ test.each([
   expect(await domainProblems({ [`OCF_RESKEY_${name}`]: value })).toMatchObject([
     { about: 'domain of vm1 on n1', verdict: 'bad', says: expect.stringContaining(message) as string },
   ]);
+});
+
+test.each([
+  ['127.0.0.1', 0],
+  ['192.0.2.1', 1],
+  ['[2001:db8::1]', 1],
+])('the local sync address %s gives %d findings', async (address, count) => {
+  const parameters = { OCF_RESKEY_sync_address: `n1:${address};n2:127.0.0.2` };
+  expect(await domainProblems(parameters, {}, 'sync address')).toMatchObject(
+    Array(count).fill({ about: 'sync address on n1', verdict: 'bad' }),
+  );
 });
 
 const drive = (device: string, target: string) =>

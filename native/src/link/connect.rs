@@ -22,7 +22,8 @@ pub(super) fn connect(
 ) -> io::Result<TcpStream> {
     let socket = super::rdma::socket(to, rdma)?;
     if from.is_ipv4() == to.is_ipv4() {
-        bind(&socket, &SocketAddr::new(from, 0))?;
+        // Unlike the listener, this socket requires the address. No reply could reach an address that the host lacks.
+        bind(&socket, &SocketAddr::new(from, 0)).map_err(|error| bind_error(from, error))?;
     }
     let mut total = timeout;
     if rdma {
@@ -51,4 +52,14 @@ pub(super) fn connect(
     }
     socket.set_nonblocking(false)?;
     Ok(socket)
+}
+
+fn bind_error(from: IpAddr, error: Errno) -> io::Error {
+    if error != Errno::ADDRNOTAVAIL {
+        return error.into();
+    }
+    let message = format!(
+        "the primary lacks its sync address {from}: bring up the sync interface, or correct the address"
+    );
+    io::Error::new(io::ErrorKind::AddrNotAvailable, message)
 }

@@ -16,6 +16,7 @@ use super::blocking::is_timeout;
 use super::handshake::{self, Opened};
 use super::log_limiter::LogLimiter;
 use super::rate_limiter::RateLimiter;
+use super::rdma::Presence;
 use super::{Channel, Link, LinkError, Transport, rdma, transfer};
 use crate::definition::{Definition, Registry};
 use crate::limits::{ERROR_LOG_INTERVAL, HANDSHAKE_TIMEOUT};
@@ -145,8 +146,8 @@ struct Change {
     choice: TransportChoice,
 }
 
-fn bind(address: SocketAddr, rdma: bool) -> Result<TcpListener, ListenError> {
-    rdma::listen(address, rdma).map_err(|source| ListenError::new(address, source))
+fn bind(address: SocketAddr, rdma: bool, presence: Presence) -> Result<TcpListener, ListenError> {
+    rdma::listen(address, rdma, presence).map_err(|source| ListenError::new(address, source))
 }
 
 /// Fetches a primary's definition in a background thread, one at a time.
@@ -182,14 +183,15 @@ impl Fetcher {
 }
 
 impl Listener {
-    /// Binds the sync address and starts the thread, which signals `wake` for each received `Hello`.
+    /// Binds the sync address and starts the thread, which signals `wake` for each received `Hello`. The host need not have
+    /// the address yet. An interface without carrier may lose it, and the guest must still boot.
     ///
     /// # Errors
     /// A [`ListenError`] that names the address and the remedy.
     pub fn start(spec: &Spec, wake: Wake) -> Result<Self, ListenError> {
         let address = spec.listen.socket_address();
         let failed = |source| ListenError::new(address, source);
-        let listener = bind(address, spec.rdma)?;
+        let listener = bind(address, spec.rdma, Presence::Optional)?;
         let (sender, inbox) = channel();
         let changed = Wake::new().map_err(failed)?;
         let (outbox, callers) = sync_channel(4);
@@ -241,8 +243,9 @@ impl Accept<Channel> for Listener {
 
     fn reconfigure(&mut self, link: &LinkSettings) -> Result<(), ListenError> {
         let address = link.listen.socket_address();
+        // A mistyped address must not replace one that works.
         let listener = (address != self.address)
-            .then(|| bind(address, link.rdma))
+            .then(|| bind(address, link.rdma, Presence::Required))
             .transpose()?;
         self.address = address;
         // The thread never exits.
@@ -305,7 +308,8 @@ impl AcceptLoop {
         if let Some(listener) = &self.listener {
             return listener.accept();
         }
-        let listener = bind(self.address, self.rdma).map_err(io::Error::other)?;
+        let listener =
+            bind(self.address, self.rdma, Presence::Optional).map_err(io::Error::other)?;
         self.listener.insert(listener).accept()
     }
 

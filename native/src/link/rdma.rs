@@ -24,10 +24,27 @@ pub(super) fn socket(address: SocketAddr, rdma: bool) -> io::Result<OwnedFd> {
     Ok(socket_with(family, SocketType::STREAM, flags, None)?)
 }
 
+/// Whether the host must have the address of a new listener.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Presence {
+    Required,
+    /// The listener accepts connections as soon as the address appears (`IP_FREEBIND` in ip(7)).
+    Optional,
+}
+
 /// Creates a nonblocking listener.
-pub(super) fn listen(address: SocketAddr, rdma: bool) -> io::Result<TcpListener> {
+pub(super) fn listen(
+    address: SocketAddr,
+    rdma: bool,
+    presence: Presence,
+) -> io::Result<TcpListener> {
     let socket = socket(address, rdma)?;
     sockopt::set_socket_reuseaddr(&socket, true)?;
+    match (presence, address) {
+        (Presence::Required, _) => {}
+        (Presence::Optional, SocketAddr::V4(_)) => sockopt::set_ip_freebind(&socket, true)?,
+        (Presence::Optional, SocketAddr::V6(_)) => sockopt::set_ipv6_freebind(&socket, true)?,
+    }
     bind(&socket, &address)?;
     rustix::net::listen(&socket, BACKLOG)?;
     Ok(socket.into())

@@ -106,14 +106,31 @@ fn unavailable_sync_port_is_reported() {
             &["10.77.2.1:7900", "another program"],
         );
         drop(taken);
-        let outcome = refused_with(lab, |spec| spec["listen"]["address"] = json!("10.99.9.9"));
-        assert_error(
-            &outcome,
-            3,
-            "port-taken",
-            &["10.99.9.9:7900", "does not have that address"],
-        );
     });
+}
+
+#[test]
+fn a_pair_without_its_sync_addresses_connects_when_they_appear() {
+    for addresses in [["10.99.9.1", "10.99.9.2"], ["fd00:99::1", "fd00:99::2"]] {
+        in_lab(move |lab| {
+            let start = |node: u8| {
+                let own = usize::from(node - 1);
+                let mut spec = bare_spec(lab, node);
+                spec["listen"]["address"] = json!(addresses[own]);
+                spec["peers"][0]["address"] = json!(addresses[1 - own]);
+                Engine::start(&spec)
+            };
+            let (primary, secondary) = (start(1), start(2));
+            primary.promote("cold", 1).expect("promote");
+            let lacks = format!("the primary lacks its sync address {}", addresses[0]);
+            assert_eq!(primary.wait_error(&lacks)["state"], "solo");
+            for address in addresses {
+                ip(&format!("address add {address} dev lo"));
+            }
+            primary.wait_state("protected");
+            secondary.wait_state("in-sync");
+        });
+    }
 }
 
 #[test]

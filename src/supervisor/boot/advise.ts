@@ -1,4 +1,4 @@
-// Tells the operator what to do when a guest does not boot, or a node keeps its disks. Pure.
+// Tells the operator what to do when a guest does not boot, or a node gets no replica. Pure.
 import { eraOf } from '../../common/era.js';
 import type { Candidate, CandidateDisk } from '../../config/candidate.js';
 import type { DurableState } from '../../state/durable-state.js';
@@ -25,6 +25,8 @@ export interface AdviceEvidence
   readonly is_inconsistent: boolean;
   /** See `Rejoin`. */
   readonly kept_from: string | undefined;
+  /** This node's sync address, if the host lacks it. */
+  readonly missing_address?: string | undefined;
 }
 
 /** For a node with an empty engine. Returns undefined if the cluster needs no decision of the operator. */
@@ -40,7 +42,7 @@ export function advise(evidence: AdviceEvidence): Advice | undefined {
   const [holder, held] =
     [...peer_disks].find(([, one]) => one?.role === 'primary' || one?.role === 'replica') ?? [];
   if (held) {
-    if (eraOf(held.generation) >= eraOf(durable.generation)) return undefined;
+    if (eraOf(held.generation) >= eraOf(durable.generation)) return adviseOnAddress(evidence);
     return {
       reason: `split brain: ${holder} has booted the guest without the force-booted disks of ${me}`,
       next_step: 'choose one copy: see "Split brain" in docs/troubleshooting.md',
@@ -54,6 +56,15 @@ export function advise(evidence: AdviceEvidence): Advice | undefined {
       next_step: `kemari status ${awaited_vm}; or, to boot without it: pcs resource update ${resource} boot_after=`,
     };
   return rivalsOf(evidence).length > 0 ? adviseChoice(evidence) : adviseOnState(evidence);
+}
+
+/** The primary cannot tell why it does not reach this node. */
+function adviseOnAddress({ me, missing_address }: AdviceEvidence): Advice | undefined {
+  if (missing_address === undefined) return undefined;
+  return {
+    reason: `${me} lacks its sync address ${missing_address}`,
+    next_step: `bring up the sync interface on ${me}, or correct the address; the primary retries automatically`,
+  };
 }
 
 function adviseChoice({ resource, me, peer_disks, candidates }: AdviceEvidence): Advice | undefined {

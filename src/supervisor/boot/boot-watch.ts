@@ -5,6 +5,7 @@ import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { Candidate } from '../../config/candidate.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
+import { lacksAddress } from '../../host/local-address.js';
 import { parseNodeState, type NodeStates } from '../../state/attribute.js';
 import { findReplacedDisk, recordLineages } from '../../state/disk-lineage.js';
 import type { DurableState } from '../../state/durable-state.js';
@@ -12,6 +13,7 @@ import { hasCandidate } from '../../state/durable-transition.js';
 import { isForced, readForcedBoot, writeForcedBoot, type ForcedBoot } from '../../state/forced-boot.js';
 import { permitConfiguredDisks, revokePermit } from '../../state/overwrite-permit.js';
 import { readSpec } from '../../state/launch.js';
+import { readSyncRecord } from '../../state/sync-record.js';
 import type { BootEvidence } from '../../fencing/promotion/evidence.js';
 import type { EngineSession } from '../process/engine-session.js';
 import { advise } from './advise.js';
@@ -174,12 +176,19 @@ export class BootWatch {
       const rejoin = this.#rejoin(durable);
       const facts = { may_boot: mayBoot, is_inconsistent: engine.half_copies, kept_from: rejoin.kept_from };
       const evidence = { ...this.#firstStart(durable), ...facts, resource: launch.resource, durable };
-      this.#advise(engine.state === 'empty' ? advise({ ...evidence, ...this.#obstacles }) : undefined);
+      const isEmpty = engine.state === 'empty';
+      const missing_address = isEmpty ? await this.#missingAddress() : undefined;
+      this.#advise(isEmpty ? advise({ ...evidence, ...this.#obstacles, missing_address }) : undefined);
       await this.#accept(session, rejoin.accepted);
       await this.#recordLineages(engine);
     } catch (error) {
       if (error !== stateStore.failure) log.warn(messageOf(error));
     }
+  }
+
+  async #missingAddress(): Promise<string | undefined> {
+    const record = await readSyncRecord(this.#parts.paths);
+    return record && (await lacksAddress(record.address)) ? record.address : undefined;
   }
 
   /** Gives up the right to boot alone once the guest has run elsewhere, and releases disks that are not needed. */
