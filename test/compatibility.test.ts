@@ -114,6 +114,7 @@ test('the node attributes and the fencing constraint keep their names', () => {
     cause: 'kemari-cause-vm1',
     hazards: 'kemari-hazards-vm1',
     disk_check: 'kemari-check-vm1',
+    clock: 'kemari-clock-vm1',
     endpoint: 'kemari-endpoint-vm1',
     last_failure: 'kemari-failure-vm1',
     forced_boot: 'kemari-forced-vm1',

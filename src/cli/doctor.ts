@@ -1,11 +1,14 @@
 import { availableParallelism } from 'node:os';
-import type { Environment } from '../common/paths.js';
+import { attributeName } from '../common/node-attributes.js';
+import { logRoot, type Environment } from '../common/paths.js';
 import { printable } from '../common/printable.js';
 import { writeAll } from '../common/write-all.js';
 import type { Element } from '../common/xml.js';
+import { examineClocks, type ClockEvidence } from '../doctor/examine-clocks.js';
 import { examineFirewall } from '../doctor/examine-firewall.js';
 import { examineHost, type HostEvidence } from '../doctor/examine-host.js';
 import { examineLibvirtGuests } from '../doctor/examine-libvirt-guests.js';
+import { examineLogs } from '../doctor/examine-logs.js';
 import { examineTimeoutsForSize } from '../doctor/examine-operations.js';
 import { examineSelftest } from '../doctor/examine-selftest.js';
 import { examineThrottle } from '../doctor/examine-throttle.js';
@@ -16,9 +19,17 @@ import { readCorosync } from '../doctor/corosync.js';
 import { readSettings } from '../doctor/settings.js';
 import { readFirewallFiles } from '../host/firewall.js';
 import { readGuestsService } from '../host/libvirt-guests.js';
+import { freeBytes } from '../host/resources.js';
 import { readOverview } from '../monitoring/overview.js';
 import { quorumVotes } from '../pacemaker/quorum-votes.js';
-import { cib, clusterStatus, corosyncMap, fencersOf, fencingRecords } from '../pacemaker/tools.js';
+import {
+  cib,
+  clusterStatus,
+  corosyncMap,
+  fencersOf,
+  fencingRecords,
+  queryAttributes,
+} from '../pacemaker/tools.js';
 import { examineGap } from '../tune/describe.js';
 import { examineTuning } from '../tune/examine-tuning.js';
 import { collectHostEvidence, syncAddressesOf } from './host-evidence.js';
@@ -33,7 +44,7 @@ import { collectXenEvidence } from './xen-evidence.js';
  */
 export async function doctor({ json }: { readonly json: boolean }, env: Environment): Promise<number> {
   const configuration = await cib();
-  const { cluster, host } = await collectEvidence(configuration, env);
+  const { cluster, host, clocks } = await collectEvidence(configuration, env);
   // Without Corosync's timers, the finding about quorum reports the error.
   const gap = await collectGapEvidence(configuration).then(
     (evidence) => [...examineGap(evidence), ...examineTuning(evidence)],
@@ -50,6 +61,7 @@ export async function doctor({ json }: { readonly json: boolean }, env: Environm
   );
   const findings = [
     ...examine(cluster),
+    ...examineClocks(clocks),
     ...throttle,
     ...gap,
     ...examineHost(host),
@@ -57,6 +69,8 @@ export async function doctor({ json }: { readonly json: boolean }, env: Environm
     ...examineXen(xen),
     ...timeouts,
   ];
+  const log_dir = logRoot(env);
+  findings.push(...examineLogs(host.node, { log_dir, free_bytes: await freeBytes(log_dir) }));
   findings.push(...examineFirewall(host.node, await readFirewallFiles()));
   findings.push(...examineLibvirtGuests(host.node, await readGuestsService()));
   writeAll(1, json ? `${JSON.stringify(findings)}\n` : `${findings.map(describe).join('\n')}\n`);
@@ -66,7 +80,7 @@ export async function doctor({ json }: { readonly json: boolean }, env: Environm
 async function collectEvidence(
   configuration: Element,
   env: Environment,
-): Promise<{ cluster: DoctorEvidence; host: HostEvidence }> {
+): Promise<{ cluster: DoctorEvidence; host: HostEvidence; clocks: ClockEvidence[] }> {
   const settings = readSettings(configuration);
   const [status, corosync, votes, records, fencers, sync] = await Promise.all([
     clusterStatus(),
@@ -89,7 +103,13 @@ async function collectEvidence(
     host_hazards: new Map(overview.vms.map(({ resource, host_hazards }) => [resource, host_hazards])),
     protection: new Map(overview.vms.map(({ resource, protection }) => [resource, protection])),
   };
-  return { cluster, host: await collectHostEvidence(sync, overview) };
+  const clocks = await Promise.all(
+    overview.vms.map(async ({ resource, protection }) => ({
+      ...protection,
+      offsets: await queryAttributes(attributeName('clock', resource)),
+    })),
+  );
+  return { cluster, clocks, host: await collectHostEvidence(sync, overview) };
 }
 
 const MARK = { good: 'ok  ', weak: 'WEAK', bad: 'BAD ' } as const;

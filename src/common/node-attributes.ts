@@ -49,6 +49,8 @@ export const NODE_ATTRIBUTES = {
   replaced: { name: 'kemari-replaced-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
   /** The state of each guest interface. */
   network: { name: 'kemari-network-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
+  /** The seconds by which a secondary's clock is ahead of the primary's. Absent while the clocks agree. */
+  clock: { name: 'kemari-clock-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
   /** The witness status and the ticket. See `state/witness-attribute.ts`. */
   witness: { name: 'kemari-witness-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
   /** The node's disks at the first start. */

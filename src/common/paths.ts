@@ -40,6 +40,10 @@ export function stateRoot(env: Environment): string {
   return env['KEMARI_STATE_DIR'] ?? '/var/lib/kemari';
 }
 
+export function logRoot(env: Environment): string {
+  return env['KEMARI_LOG_DIR'] ?? '/var/log/kemari';
+}
+
 /** Whether the name is a safe directory name whose socket paths fit in sun_path (108 bytes, unix(7)). */
 export function isValidResourceName(resource: string): boolean {
   return /^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$/.test(resource);
@@ -55,7 +59,7 @@ export function pathsOf(resource: string, env: Environment): ResourcePaths {
   }
   const runDir = `${runRoot(env)}/${resource}`;
   const stateDir = `${stateRoot(env)}/${resource}`;
-  const logDir = env['KEMARI_LOG_DIR'] ?? '/var/log/kemari';
+  const logDir = logRoot(env);
   return {
     resource,
     run_dir: runDir,

@@ -116,6 +116,8 @@ export const engineStatus = v.object({
   ),
   /** The state of the second copy of the guest that sync_mode=compare runs on a secondary. */
   follower: v.optional(v.string()),
+  /** How far this host's wall clock is ahead of the primary's. It is current only in the state `in-sync`. */
+  clock_offset_s: v.optional(v.number()),
   qemu_pid: v.nullable(count),
   sync_progress: v.nullable(
     v.object({

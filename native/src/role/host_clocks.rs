@@ -52,6 +52,14 @@ impl HostClocks {
         let fastest = self.recent.iter().flatten().min();
         fastest.is_some_and(|fastest| fastest.unsigned_abs() <= bound)
     }
+
+    /// How far the local clock is ahead of the primary's, to the nearest second. `None` until the window is full,
+    /// because the first transactions are large and slow.
+    pub fn offset_s(&self) -> Option<i64> {
+        const SECOND: Difference = 1_000_000_000;
+        let fastest = self.recent.iter().copied().min().flatten()?;
+        i64::try_from((fastest + SECOND / 2).div_euclid(SECOND)).ok()
+    }
 }
 
 fn difference(captured_ns: u64, arrived: SystemTime) -> Difference {
@@ -102,6 +110,20 @@ mod tests {
         let mut set = vec![1; 3];
         set.extend([30_000; HOST_CLOCKS_REMEMBERED]);
         assert_eq!(before_arrival_ms(&set).last(), Some(&0));
+    }
+
+    #[test]
+    fn the_offset_is_the_smallest_difference_of_a_full_window() {
+        let wall = SystemTime::UNIX_EPOCH + Duration::from_nanos(ARRIVED_NS.unsigned_abs());
+        for (offset_ms, expected) in [(-3, 0), (3_599_900, 3600), (-89_900, -90)] {
+            let (mut clocks, at) = (HostClocks::default(), Instant::now());
+            for delay_ms in (0..).step_by(1000).take(HOST_CLOCKS_REMEMBERED) {
+                assert_eq!(clocks.offset_s(), None);
+                let captured_ns = (ARRIVED_NS - (offset_ms + delay_ms) * MS).unsigned_abs();
+                clocks.note(captured_ns, Arrival { at, wall });
+            }
+            assert_eq!(clocks.offset_s(), Some(expected));
+        }
     }
 
     proptest! {

@@ -1,3 +1,4 @@
+import { limits } from '../../common/limits.js';
 import type { AttributeKey } from '../../common/node-attributes.js';
 import { runsGuest } from '../../engine/messages.js';
 import { isComplete } from '../../fencing/decide.js';
@@ -28,7 +29,7 @@ export function desiredAttributes(model: Model, score: string | null, now: numbe
   };
   // state.json may still change, so the stop action publishes the node state afterwards.
   if (phase === 'stopping') {
-    const deleted = { score: null, node_state: null, generation: null, status: null };
+    const deleted = { score: null, node_state: null, generation: null, status: null, clock: null };
     return { ...deleted, ...reports, advice: null, replaced: replaced && null, network: seen?.links && null };
   }
   if (!seen) return { score: phase === 'lost' || model.is_score_dropped ? null : undefined, ...reports };
@@ -37,11 +38,13 @@ export function desiredAttributes(model: Model, score: string | null, now: numbe
   const runs = seen.may_run || runsGuest(engine?.state);
   const role = runs ? 'primary' : engine && isComplete(engine) ? 'replica' : 'secondary';
   const mayWrite = !isHeld && !seen.is_cib_held;
+  const offset_s = engine?.state === 'in-sync' ? (engine.clock_offset_s ?? 0) : 0;
   return {
     score: desiredScore(model, seen, score, mayWrite),
     ...(engine && seen.has_copies && { inconsistency: engine.half_copies ? 'true' : null }),
     node_state: formatNodeState(durable, role, seen.blank_disks, seen),
     network: seen.links,
+    clock: Math.abs(offset_s) < limits.clock_offset_s ? null : String(offset_s),
     ...(mayWrite && {
       generation: engine && role !== 'secondary' ? String(engine.generation) : null,
       status: statusAttributeValue({ phase, engine, sync: durable.sync, readiness, frozen_since }),

@@ -324,6 +324,9 @@ pub struct Status {
     /// Present on a secondary that has a follower.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follower: Option<FollowerState>,
+    /// How many seconds this host's wall clock was ahead of the primary's at the last checkpoints that it received.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock_offset_s: Option<i64>,
     /// QEMU's process id, if it runs.
     pub qemu_pid: Option<u32>,
     /// Progress of the initial sync, if one is running.
@@ -437,6 +440,7 @@ impl Status {
             rdma: None,
             compare: None,
             follower: None,
+            clock_offset_s: None,
             sync_progress: None,
             held_packets: 0,
             held_bytes: 0,

@@ -281,7 +281,9 @@ impl<P: Ports> Secondary<P> {
             self.publish_status(engine);
         } else {
             let epoch = self.replica.epoch;
-            engine.shared_status.update(|status| status.epoch = epoch);
+            let offset_s = self.replica.clocks.offset_s();
+            (engine.shared_status)
+                .update(|status| (status.epoch, status.clock_offset_s) = (epoch, offset_s));
         }
         // Report a send error last. The transaction must be applied even if the ack was lost.
         sent?;
