@@ -185,6 +185,8 @@ export const engineStatus = v.object({
   drives: v.optional(v.array(drive)),
   /** The guest's interfaces on this host, in their order. Absent for an engine of release 0.3.0. */
   ports: v.optional(v.array(portStatus)),
+  /** Why the last inspection of the ports failed. */
+  ports_error: v.optional(v.string()),
   last_error: v.nullable(v.string()),
   /** The reason code of `last_error`. Absent if it has none, and for an engine of release 0.4.0. */
   last_error_cause: optionalCause,

@@ -101,6 +101,7 @@ function engineRows(engine: ReportedEngineStatus, since: number | null | undefin
   if (engine.drives) rows.push(['drives', engine.drives.map(describeDrive).join(', ')]);
   for (const { device, state, reason } of engine.ports ?? [])
     if (state !== 'up') rows.push(['network', `${device} ${state}: ${reason ?? ''}`]);
+  if (engine.ports_error !== undefined) rows.push(['network', `not checked: ${engine.ports_error}`]);
   if (engine.last_error !== null) rows.push(['last error', engine.last_error]);
   return rows;
 }

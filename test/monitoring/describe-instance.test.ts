@@ -66,3 +66,9 @@ test('status says that a Xen guest with PV drivers is slow, and names the remedy
     /suspend +SLOW: .* nopv/,
   );
 });
+
+test('status shows that the ports could not be inspected', () => {
+  const engine = { ...primary, ports_error: 'no database' };
+  const lines = describeInstance({ resource: 'vm1', node: 'n1', engine }).split('\n');
+  expect(lines).toContain('  network      not checked: no database');
+});

@@ -130,6 +130,7 @@ impl SharedStatus {
         status.disks_unreadable = self.shared.alive.is_unreadable();
         if let Some(report) = self.shared.network.get() {
             status.ports = report.ports();
+            status.ports_error = report.error();
         }
         status
     }

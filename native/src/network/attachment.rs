@@ -137,10 +137,10 @@ impl Attachment {
             )));
         };
         if settings.macvtap.is_some() {
-            if lock(&self.activity).is_active && !device.has_flag("UP") {
+            if lock(&self.activity).is_active && !device.is_up {
                 return Ok(Finding::Detached);
             }
-            let lower = device.lower.as_ref().and_then(|lower| links.find(lower));
+            let lower = links.at(device.lower);
             return Ok(Finding::Reach(
                 lower.map_or(Reach::Up, |lower| uplink::of_device(links, lower)),
             ));
@@ -152,10 +152,10 @@ impl Attachment {
         };
         let missing = || down(format!("the bridge {bridge} does not exist"));
         if settings.openvswitch.is_some() {
-            let Some(members) = openvswitch::members(bridge)? else {
+            let Some(members) = openvswitch::members(&self.interface, bridge)? else {
                 return Ok(missing());
             };
-            let is_attached = members.own.contains(name) && device.has_flag("UP");
+            let is_attached = members.has_port && device.is_up;
             return Ok(if is_attached {
                 Finding::Reach(members.reach(links, bridge))
             } else {
@@ -168,15 +168,15 @@ impl Attachment {
     }
 
     fn inspect_bridge_port(&self, links: &Links, device: &Link, bridge: &Link) -> Finding {
-        let (name, settings) = (&device.ifname, &self.interface.port);
+        let (name, settings) = (&device.name, &self.interface.port);
         if let Err(error) = linux_bridge::require_filtering(bridge, settings) {
             return down(error.to_string());
         }
-        match &device.master {
+        match links.at(device.master) {
             // The operator has moved the port, perhaps to replace the bridge.
-            Some(other) if *other != bridge.ifname => down(format!(
-                "{name} is a port of {other} instead of {}; run: ip link set {name} nomaster",
-                bridge.ifname
+            Some(other) if other.index != bridge.index => down(format!(
+                "{name} is a port of {} instead of {}; run: ip link set {name} nomaster",
+                other.name, bridge.name
             )),
             Some(_) if linux_bridge::has_settings(links, device, settings) => {
                 Finding::Reach(uplink::of_bridge_port(links, device, bridge))

@@ -1,57 +1,12 @@
-//! A snapshot of the host's network devices. See ip-link(8) and bridge(8).
+//! A snapshot of the host's network devices. See bridge(8).
 
 use std::io;
 
 use serde::Deserialize;
-use serde_json::Value;
 
-use super::tool;
-
-/// One device, as `ip -json -details link show` prints it.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub(super) struct Link {
-    pub ifname: String,
-    pub mtu: u32,
-    /// The bridge or bond that has this device as a port.
-    pub master: Option<String>,
-    /// The device below a VLAN or macvlan device, or the peer of a veth device. Absent if it is in another namespace.
-    #[serde(rename = "link")]
-    pub lower: Option<String>,
-    flags: Vec<String>,
-    linkinfo: Value,
-}
-
-impl Link {
-    /// Empty for hardware.
-    pub(super) fn kind(&self) -> &str {
-        self.linkinfo["info_kind"].as_str().unwrap_or_default()
-    }
-
-    pub(super) fn has_flag(&self, flag: &str) -> bool {
-        self.flags.iter().any(|one| one == flag)
-    }
-
-    pub(super) fn filters_vlans(&self) -> bool {
-        self.linkinfo["info_data"]["vlan_filtering"] == 1
-    }
-
-    /// The VLAN that a bridge gives each new port.
-    pub(super) fn default_vlan(&self) -> Option<u64> {
-        (self.linkinfo["info_data"]["vlan_default_pvid"].as_u64()).filter(|&id| id != 0)
-    }
-
-    /// The settings of this device as a port of its master.
-    pub(super) fn port(&self) -> &Value {
-        &self.linkinfo["info_slave_data"]
-    }
-
-    /// The STP state of a bridge port that does not forward.
-    pub(super) fn blocked_state(&self) -> Option<&str> {
-        let is_bridge_port = self.linkinfo["info_slave_kind"] == "bridge";
-        (self.port()["state"].as_str()).filter(|&state| is_bridge_port && state != "forwarding")
-    }
-}
+use super::tool::{self, explain};
+use crate::sys::link_list;
+pub(super) use crate::sys::link_list::Link;
 
 /// The VLANs of one bridge port, as `bridge -json vlan show` prints them.
 #[derive(Debug, Default, Deserialize)]
@@ -80,7 +35,7 @@ impl VlanRange {
     }
 }
 
-/// The devices of this thread's network namespace. `/sys/class/net` may show another namespace.
+/// The devices of this thread's network namespace.
 #[derive(Debug)]
 pub(super) struct Links {
     devices: Vec<Link>,
@@ -89,36 +44,49 @@ pub(super) struct Links {
 
 impl Links {
     pub(super) fn read() -> io::Result<Self> {
-        let mut links = Self::parse(&tool::run("ip -json -details link show")?, "[]")?;
-        if links.devices.iter().any(Link::filters_vlans) {
-            links.vlans =
-                serde_json::from_str(&tool::run("bridge -json -compressvlans vlan show")?)?;
+        let devices = devices()?;
+        if devices.iter().all(|link| link.vlan_filter.is_none()) {
+            return Self::new(devices, "[]");
         }
-        Ok(links)
+        tool::run("bridge -json -compressvlans vlan show")
+            .and_then(|vlans| Self::new(devices, &vlans))
+            .map_err(explain("failed to list the VLANs".to_owned()))
     }
 
-    pub(super) fn parse(devices: &str, vlans: &str) -> io::Result<Self> {
-        Ok(Self {
-            devices: serde_json::from_str(devices)?,
-            vlans: serde_json::from_str(vlans)?,
-        })
+    pub(super) fn new(devices: Vec<Link>, vlans: &str) -> io::Result<Self> {
+        let vlans = serde_json::from_str(vlans)?;
+        Ok(Self { devices, vlans })
     }
 
     pub(super) fn find(&self, name: &str) -> Option<&Link> {
-        self.devices.iter().find(|link| link.ifname == name)
+        self.devices.iter().find(|link| link.name == name)
+    }
+
+    /// Resolves [`Link::master`] or [`Link::lower`].
+    pub(super) fn at(&self, index: Option<u32>) -> Option<&Link> {
+        self.devices.iter().find(|link| Some(link.index) == index)
     }
 
     pub(super) fn ports_of(&self, master: &Link) -> Vec<&Link> {
-        let is_port = |link: &&Link| link.master.as_ref() == Some(&master.ifname);
+        let is_port = |link: &&Link| link.master == Some(master.index);
         self.devices.iter().filter(is_port).collect()
     }
 
+    pub(super) fn has_lacp(&self) -> bool {
+        self.devices.iter().any(|link| link.lacp_partner.is_some())
+    }
+
     pub(super) fn vlans_of(&self, port: &Link) -> &[VlanRange] {
-        let found = self.vlans.iter().find(|one| one.ifname == port.ifname);
+        let found = self.vlans.iter().find(|one| one.ifname == port.name);
         found.map_or(&[], |one| &one.vlans)
     }
 
     pub(super) fn carries(&self, port: &Link, vlan: u16) -> bool {
         (self.vlans_of(port).iter()).any(|range| range.ids().contains(&vlan))
     }
+}
+
+/// The devices without their VLANs.
+pub(super) fn devices() -> io::Result<Vec<Link>> {
+    link_list::list().map_err(explain("failed to list the network devices".to_owned()))
 }

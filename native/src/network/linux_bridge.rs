@@ -2,7 +2,7 @@
 
 use std::io;
 
-use super::links::{Link, Links};
+use super::links::{self, Link, Links};
 use super::tool::{self, explain};
 use crate::spec::{PortSettings, Vlan};
 use crate::sys::interface::Tap;
@@ -11,10 +11,11 @@ pub(super) fn attach(tap: &Tap, bridge: &str, settings: &PortSettings) -> io::Re
     let name = tap.name();
     tap.join_bridge(bridge)?;
     if let Some(vlan) = &settings.vlan {
-        let links = Links::read()?;
-        let bridge = links.find(bridge).ok_or(io::ErrorKind::NotFound)?;
-        require_filtering(bridge, settings)?;
-        let commands = vlan_commands(name, vlan, bridge.default_vlan());
+        let mut devices = links::devices()?.into_iter();
+        let bridge = (devices.find(|link| link.name == bridge)).ok_or(io::ErrorKind::NotFound)?;
+        require_filtering(&bridge, settings)?;
+        let default = bridge.vlan_filter.and_then(|filter| filter.default_vlan);
+        let commands = vlan_commands(name, vlan, default);
         tool::run_with_input("bridge -batch -", &commands)
             .map_err(explain(format!("failed to set the VLANs of {name}")))?;
     }
@@ -33,10 +34,10 @@ pub(super) fn detach(name: &str) -> io::Result<()> {
 
 /// A bridge without VLAN filtering would accept the port's VLANs and ignore them. Turning it on could disconnect the host.
 pub(super) fn require_filtering(bridge: &Link, settings: &PortSettings) -> io::Result<()> {
-    if settings.vlan.is_none() || bridge.filters_vlans() {
+    if settings.vlan.is_none() || bridge.vlan_filter.is_some() {
         return Ok(());
     }
-    let name = &bridge.ifname;
+    let name = &bridge.name;
     Err(io::Error::other(format!(
         "{name} ignores VLANs; run: ip link set {name} type bridge vlan_filtering 1"
     )))
@@ -49,10 +50,11 @@ pub(super) fn has_settings(links: &Links, port: &Link, settings: &PortSettings) 
         native.map(|range| *range.ids().start()) == vlan.native
             && vlan.tagged.iter().all(|&id| links.carries(port, id))
     });
-    port.has_flag("UP") && has_vlans && (!settings.isolated || port.port()["isolated"] == true)
+    let is_isolated = port.bridge_port.is_some_and(|port| port.is_isolated);
+    port.is_up && has_vlans && (!settings.isolated || is_isolated)
 }
 
-fn vlan_commands(name: &str, vlan: &Vlan, default: Option<u64>) -> String {
+fn vlan_commands(name: &str, vlan: &Vlan, default: Option<u32>) -> String {
     let leave = default.map(|id| format!("vlan del dev {name} vid {id}\n"));
     let tagged = (vlan.tagged.iter()).map(|id| format!("vlan add dev {name} vid {id}\n"));
     let native = vlan.native.map(|id| {

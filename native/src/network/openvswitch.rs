@@ -62,9 +62,10 @@ pub(super) fn removal(name: &str) -> String {
 /// The interfaces that a bridge connects.
 #[derive(Debug, Default)]
 pub(super) struct Members {
-    /// The interfaces of the bridge itself.
-    pub own: Vec<String>,
-    /// The kernel's devices in its parent, and in the bridges that patch ports lead to. A bond contributes its members.
+    /// Whether the guest's port is one of them.
+    pub has_port: bool,
+    /// The kernel's devices in its parent, in the port's fake bridge, and in the bridges that patch ports lead to. A bond
+    /// contributes its members.
     devices: Vec<String>,
     /// A tunnel or a DPDK port exists. Its state is unknown.
     has_other_uplink: bool,
@@ -85,7 +86,7 @@ impl Members {
 }
 
 /// Returns `None` if the bridge does not exist.
-pub(super) fn members(bridge: &str) -> io::Result<Option<Members>> {
+pub(super) fn members(interface: &Interface, bridge: &str) -> io::Result<Option<Members>> {
     let list = |command: &str| {
         let text = tool::run(&format!("{QUERY} {command}"))?;
         io::Result::Ok(text.lines().map(str::to_owned).collect::<Vec<_>>())
@@ -93,12 +94,18 @@ pub(super) fn members(bridge: &str) -> io::Result<Option<Members>> {
     if !list("list-br")?.iter().any(|name| name == bridge) {
         return Ok(None);
     }
-    let mut members = Members {
-        own: list(&format!("list-ifaces {bridge}"))?,
-        ..Members::default()
-    };
+    let mut members = Members::default();
     let table = list("--format=csv --data=bare --no-headings --columns=name,type list Interface")?;
     let mut bridges = list(&format!("br-to-parent {bridge}"))?;
+    let tap = &interface.tap;
+    if table.iter().any(|row| row.split(',').next() == Some(tap)) {
+        // ovs-vsctl lists a port only under the fake bridge that has its tag, if one exists.
+        let listed = list(&format!("iface-to-br {tap}"))?.concat();
+        members.has_port = listed == bridge
+            || (interface.port.vlan.is_some()
+                && list(&format!("br-to-parent {listed}"))? == bridges);
+        bridges.extend(Some(listed).filter(|listed| !bridges.contains(listed)));
+    }
     let mut visited = 0;
     while let Some(next) = bridges.get(visited) {
         visited += 1;

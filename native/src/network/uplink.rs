@@ -4,12 +4,23 @@ use std::cmp::Reverse;
 
 use super::links::{Link, Links, VlanRange};
 
+/// The names of the `BR_STATE_` constants in `linux/if_bridge.h`.
+const STP_STATES: [&str; 5] = [
+    "disabled",
+    "listening",
+    "learning",
+    "forwarding",
+    "blocking",
+];
+/// `LACP_STATE_SYNCHRONIZATION` and `LACP_STATE_COLLECTING`: the switch has added the link to its group and accepts frames.
+const LACP_ACCEPTS: u32 = 0x08 | 0x10;
+
 /// Whether frames can leave this host. A later variant is better.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Reach {
     /// A fault, with its cause.
     Down(String),
-    /// No uplink is configured. That may be intended.
+    /// No uplink is configured, or none has an LACP partner. That may be intended.
     Isolated(String),
     /// This number of the port's VLANs has no uplink, and the others work.
     Partial(Reverse<usize>, String),
@@ -18,12 +29,11 @@ pub(super) enum Reach {
 
 /// The reach of a device and of everything below it. The kernel forbids loops between stacked devices.
 pub(super) fn of_device(links: &Links, device: &Link) -> Reach {
-    let name = &device.ifname;
-    if !device.has_flag("UP") {
+    let name = &device.name;
+    if !device.is_up {
         return Reach::Down(format!("{name} is down"));
     }
-    let lower = device.lower.as_ref().and_then(|lower| links.find(lower));
-    let below = match (device.kind(), lower) {
+    let below = match (&*device.kind, links.at(device.lower)) {
         // A bridge has a carrier as long as any port has one, including that of a guest.
         ("bridge", _) => return of_ports(links, name, &links.ports_of(device)),
         // Without link monitoring, a bond has a carrier as long as it has a member.
@@ -32,22 +42,41 @@ pub(super) fn of_device(links: &Links, device: &Link) -> Reach {
         _ => Reach::Up,
     };
     match below {
-        Reach::Up if device.has_flag("NO-CARRIER") => Reach::Down(format!("{name} has no carrier")),
+        Reach::Up if !device.is_running => Reach::Down(format!("{name} has no carrier")),
+        Reach::Up if lacks_lacp_partner(links, device) => Reach::Isolated(format!(
+            "{name} has no LACP partner; check the link aggregation on the switch"
+        )),
         other => other,
     }
 }
 
+/// Linux keeps the carrier of an LACP bond without a partner, and uses one member as a plain link. A switch may have
+/// suspended that link, or may forward its frames. The host cannot tell which.
+fn lacks_lacp_partner(links: &Links, device: &Link) -> bool {
+    let accepts = |member: &Link| {
+        let state = member.lacp_partner?;
+        Some(member.is_running && state & LACP_ACCEPTS == LACP_ACCEPTS)
+    };
+    links.ports_of(device).into_iter().filter_map(accepts).max() == Some(false)
+}
+
+/// The STP state of a bridge port that does not forward.
+fn blocked_state(port: &Link) -> Option<&'static str> {
+    let state = *STP_STATES.get(port.bridge_port?.stp_state as usize)?;
+    (state != "forwarding").then_some(state)
+}
+
 /// The reach of the Linux bridge port `tap`. On a bridge that filters VLANs, each VLAN of the port needs an uplink.
 pub(super) fn of_bridge_port(links: &Links, tap: &Link, bridge: &Link) -> Reach {
-    let name = &bridge.ifname;
+    let name = &bridge.name;
     let whole = of_device(links, bridge);
     if whole != Reach::Up {
         return whole;
     }
-    if let Some(state) = tap.blocked_state() {
-        return Reach::Down(format!("the bridge port {} is {state}", tap.ifname));
+    if let Some(state) = blocked_state(tap) {
+        return Reach::Down(format!("the bridge port {} is {state}", tap.name));
     }
-    if !bridge.filters_vlans() {
+    if bridge.vlan_filter.is_none() {
         return Reach::Up;
     }
     let ports = links.ports_of(bridge);
@@ -77,17 +106,17 @@ pub(super) fn of_ports(links: &Links, switch: &str, ports: &[&Link]) -> Reach {
 /// Whether the port leads to a guest, a container or nothing. Xen names a guest's port `vifDOMAIN.NUMBER`. A veth device is an
 /// uplink only on a node that is itself a container, where it has the name of a NIC.
 fn is_local(port: &Link) -> bool {
-    match port.kind() {
-        "" => port.ifname.starts_with("vif"),
-        "veth" => !port.ifname.starts_with("eth"),
+    match &*port.kind {
+        "" => port.name.starts_with("vif"),
+        "veth" => !port.name.starts_with("eth"),
         kind => ["tun", "dummy"].contains(&kind),
     }
 }
 
 fn any_of(links: &Links, ports: &[&Link]) -> Option<Reach> {
-    let of_port = |port: &&Link| match (of_device(links, port), port.blocked_state()) {
+    let of_port = |port: &&Link| match (of_device(links, port), blocked_state(port)) {
         (Reach::Up, Some(state)) => {
-            Reach::Down(format!("the bridge port {} is {state}", port.ifname))
+            Reach::Down(format!("the bridge port {} is {state}", port.name))
         }
         (reach, _) => reach,
     };
@@ -99,41 +128,55 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::sys::link_list::{BridgePort, VlanFilter};
 
-    /// Each device is `NAME[:KIND][@LOWER] [in MASTER] [STATE]`. The guest's port is `tap`.
+    /// Each device is `NAME[:KIND][@LOWER] [in MASTER] [lacp=PARTNER] [STATE]`. The guest's port is `tap`.
     fn host(devices: &str, vlans: &Value) -> Links {
-        let device = |text: &str| {
+        let index_of = |name: &str| {
+            let mut numbered = devices.split(',').zip(1..);
+            let found =
+                numbered.find(|(text, _)| text.trim().split([':', '@', ' ']).next() == Some(name));
+            found.map(|(_, index)| index)
+        };
+        let device = |(text, index): (&str, u32)| {
             let words: Vec<&str> = text.split_whitespace().collect();
             let (head, lower) = words[0].split_once('@').unwrap_or((words[0], ""));
             let (name, kind) = head.split_once(':').unwrap_or((head, ""));
             let master = (words.get(1) == Some(&"in")).then(|| words[2]);
-            let (flags, state) = match words[words.len() - 1] {
-                "down" => (json!([]), "disabled"),
-                "unplugged" => (json!(["NO-CARRIER", "UP"]), "disabled"),
-                "blocking" => (json!(["UP", "LOWER_UP"]), "blocking"),
-                _ => (json!(["UP", "LOWER_UP"]), "forwarding"),
+            let (is_up, is_running, stp_state) = match words[words.len() - 1] {
+                "down" => (false, false, 0),
+                "unplugged" => (true, false, 0),
+                "blocking" => (true, true, 4),
+                _ => (true, true, 3),
             };
-            let (master_kind, state) = match master {
-                Some("bond0") => ("bond", "ACTIVE"),
-                _ => ("bridge", state),
-            };
-            let mut info = json!({"info_kind": kind, "info_data": {"vlan_filtering": u8::from(*vlans != json!([]))}});
-            if master.is_some() {
-                info["info_slave_kind"] = json!(master_kind);
-                info["info_slave_data"] = json!({"state": state});
+            let lacp = words.iter().find_map(|word| word.strip_prefix("lacp="));
+            Link {
+                index,
+                name: name.to_owned(),
+                kind: kind.to_owned(),
+                mtu: 1500,
+                is_up,
+                is_running,
+                master: master.and_then(index_of),
+                lower: index_of(lower),
+                vlan_filter: (*vlans != json!([])).then_some(VlanFilter { default_vlan: None }),
+                bridge_port: master.filter(|&name| name != "bond0").map(|_| BridgePort {
+                    stp_state,
+                    is_isolated: false,
+                }),
+                lacp_partner: lacp.map(|state| state.parse().expect("a number")),
             }
-            json!({"ifname": name, "link": lower, "master": master, "flags": flags, "linkinfo": info})
         };
-        let devices: Value = devices.split(',').map(device).collect();
-        Links::parse(&devices.to_string(), &vlans.to_string()).expect("valid")
+        let devices = devices.split(',').zip(1..).map(device).collect();
+        Links::new(devices, &vlans.to_string()).expect("valid")
     }
 
     fn reach(links: &Links) -> String {
         let find = |name| links.find(name).expect("a device");
         let tap = find("tap");
-        let reach = match tap.lower.as_deref() {
-            Some(lower) if !lower.is_empty() => of_device(links, find(lower)),
-            _ => of_bridge_port(links, tap, find("br0")),
+        let reach = match links.at(tap.lower) {
+            Some(lower) => of_device(links, lower),
+            None => of_bridge_port(links, tap, find("br0")),
         };
         match reach {
             Reach::Down(reason) => reason,
@@ -190,6 +233,26 @@ mod tests {
         ] {
             let links = host(&format!("br0:bridge, tap:tun in br0, {ports}"), &json!([]));
             assert_eq!(reach(&links), expected, "{ports}");
+        }
+    }
+
+    /// Linux reports the partner state 63 for a working link, 55 after its timeout, and 1 without any partner.
+    #[test]
+    fn an_lacp_bond_needs_a_partner_that_accepts_frames() {
+        const ALONE: &str =
+            "isolated: bond0 has no LACP partner; check the link aggregation on the switch";
+        for (bond, first, second, expected) in [
+            ("", "lacp=63", "lacp=1", "up"),
+            ("", "lacp=1", "lacp=1", ALONE),
+            ("", "lacp=55", "lacp=15", ALONE),
+            ("", "lacp=63 unplugged", "lacp=1", ALONE),
+            ("unplugged", "lacp=1", "lacp=1", "bond0 has no carrier"),
+        ] {
+            let devices = format!(
+                "br0:bridge, tap:tun in br0, v20:vlan@bond0 in br0, bond0:bond {bond}, \
+                 eth0 in bond0 {first}, eth1 in bond0 {second}"
+            );
+            assert_eq!(reach(&host(&devices, &json!([]))), expected, "{devices}");
         }
     }
 

@@ -1,12 +1,12 @@
 //! Repairs the ports after a change of the host's network, and reports whether each one reaches an uplink.
 //!
-//! A thread inspects the ports when the kernel reports a change of any link. It runs no tool while nothing changes, except for
-//! Open vSwitch, whose database sends no such report.
+//! A thread inspects the ports when the kernel reports a change of any link. It also polls for Open vSwitch and for LACP,
+//! because a change of the database or of a partner's state causes no such report.
 
 use std::cmp::Reverse;
 use std::io;
 use std::os::fd::AsFd;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -19,7 +19,7 @@ use super::port::Port;
 use super::uplink::Reach;
 use crate::alive::millis;
 use crate::interfaces::Interfaces;
-use crate::limits::{OPENVSWITCH_CHECK_INTERVAL, PORT_CHECK_INTERVAL, PORT_RETRY_INTERVAL};
+use crate::limits::{PORT_CHECK_INTERVAL, PORT_POLL_INTERVAL, PORT_RETRY_INTERVAL};
 use crate::sys::link_events::LinkEvents;
 use crate::wake::Wake;
 
@@ -55,19 +55,34 @@ pub struct PortStatus {
     pub changes: u64,
 }
 
-/// The latest status of each port, with the time of its last change. Clones share it.
+/// The results of the inspections. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct Report(Arc<Mutex<Vec<(PortStatus, Instant)>>>);
+pub struct Report(Arc<Mutex<Results>>);
+
+#[derive(Debug, Default)]
+struct Results {
+    /// The latest status of each port, with the time of its last change.
+    ports: Vec<(PortStatus, Instant)>,
+    error: Option<String>,
+}
 
 impl Report {
+    fn lock(&self) -> MutexGuard<'_, Results> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Why the last inspection failed. The status of a port may then be outdated or missing.
+    pub fn error(&self) -> Option<String> {
+        self.lock().error.clone()
+    }
+
     /// One entry for each interface. Empty until the first inspection has succeeded.
     pub fn ports(&self) -> Vec<PortStatus> {
-        let ports = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let dated = |(status, changed_at): &(PortStatus, Instant)| PortStatus {
             unchanged_ms: millis(changed_at.elapsed()),
             ..status.clone()
         };
-        ports.iter().map(dated).collect()
+        self.lock().ports.iter().map(dated).collect()
     }
 
     /// Call this in the order of the interfaces.
@@ -78,7 +93,7 @@ impl Report {
             Reach::Isolated(reason) => (PortState::Isolated, 0, Some(reason)),
             Reach::Down(reason) => (PortState::Down, 0, Some(reason)),
         };
-        let mut ports = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let ports = &mut self.lock().ports;
         let Some((status, changed_at)) = ports.get_mut(number) else {
             let (device, unchanged_ms, changes) = (device.to_owned(), 0, 0);
             let status = PortStatus {
@@ -160,10 +175,16 @@ impl Inspector {
         let has_openvswitch =
             (self.ports.iter()).any(|port| port.interface.port.openvswitch.is_some());
         let (mut inspected_at, mut is_due, mut has_failed) = (Instant::now(), true, false);
+        let mut has_lacp = false;
         loop {
             if is_due {
                 inspected_at = Instant::now();
-                let outcome = self.inspect_all();
+                let inspected = Links::read().and_then(|links| {
+                    has_lacp = links.has_lacp();
+                    self.inspect_all(&links)
+                });
+                self.report.lock().error = inspected.as_ref().err().map(io::Error::to_string);
+                let outcome = inspected.and_then(|repaired| repaired);
                 if let (Err(error), false) = (&outcome, has_failed) {
                     tracing::warn!(%error, "failed to inspect or repair a network port; retrying");
                 }
@@ -180,7 +201,7 @@ impl Inspector {
             is_due = self.events.take()
                 || has_failed
                 || self.ports.iter().any(|port| port.has_lost_rules())
-                || (has_openvswitch && inspected_at.elapsed() >= OPENVSWITCH_CHECK_INTERVAL);
+                || ((has_openvswitch || has_lacp) && inspected_at.elapsed() >= PORT_POLL_INTERVAL);
         }
     }
 
@@ -190,22 +211,22 @@ impl Inspector {
         poll(&mut polled, Some(&timeout)).is_ok_and(|ready| ready > 0)
     }
 
-    /// A port that cannot be inspected keeps its status. One that cannot be repaired is down.
-    fn inspect_all(&self) -> io::Result<()> {
-        let links = Links::read()?;
-        let mut outcome = Ok(());
+    /// A port that cannot be inspected keeps its status. One that cannot be repaired is down. The outer result is that of
+    /// the inspections, and the inner one that of the repairs.
+    fn inspect_all(&self, links: &Links) -> io::Result<io::Result<()>> {
+        let (mut inspected, mut outcome) = (Ok(()), Ok(()));
         for (number, port) in self.ports.iter().enumerate() {
-            let finding = match port.inspect(&links) {
+            let finding = match port.inspect(links) {
                 Ok(finding) => finding,
                 // The report must not have a gap.
                 Err(error) if number >= self.report.ports().len() => return Err(error),
                 Err(error) => {
-                    outcome = Err(error);
+                    inspected = Err(error);
                     continue;
                 }
             };
             let is_detached = matches!(finding, Finding::Detached);
-            let repaired = repair(port, &links, finding);
+            let repaired = repair(port, links, finding);
             let is_reconnected = is_detached && repaired.is_ok();
             let reach = repaired.unwrap_or_else(|error| {
                 let reach = Reach::Down(error.to_string());
@@ -215,7 +236,7 @@ impl Inspector {
             self.report
                 .record(number, port.tap.name(), reach, is_reconnected);
         }
-        outcome
+        inspected.map(|()| outcome)
     }
 }
 

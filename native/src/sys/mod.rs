@@ -10,6 +10,7 @@ pub mod file_lock;
 pub mod interface;
 pub mod kvm;
 pub mod link_events;
+pub mod link_list;
 mod macvtap;
 pub mod memory;
 pub mod memory_lock;

@@ -392,6 +392,9 @@ pub struct Status {
     /// The guest's interfaces on this host, in their order. Computed when the status is read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ports: Vec<PortStatus>,
+    /// Why the last inspection of the ports failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ports_error: Option<String>,
     /// The most recent error. It is cleared when replication or a failing disk recovers.
     pub last_error: Option<String>,
     /// The reason code of `last_error`, if that error has its own remedy.
@@ -468,6 +471,7 @@ impl Status {
             avoided_peers: Vec::new(),
             drives: Vec::new(),
             ports: Vec::new(),
+            ports_error: None,
             last_error: None,
             last_error_cause: None,
         }

@@ -78,6 +78,32 @@ fn port_follows_a_vlan_device_and_a_bond_to_the_cables() {
 }
 
 #[test]
+fn port_is_isolated_while_its_lacp_bond_has_no_partner() {
+    const ALONE: &str = "bond0 has no LACP partner; check the link aggregation on the switch";
+    in_host_vm(|lab| {
+        run("modprobe bonding max_bonds=0");
+        add_cable("eth0", "switch0");
+        for (bond, member) in [("bond0", "eth0"), ("partner", "switch0")] {
+            ip(&format!(
+                "link add {bond} type bond mode 802.3ad miimon 100 lacp_rate fast"
+            ));
+            ip(&format!("link set {member} down"));
+            ip(&format!("link set {member} master {bond}"));
+        }
+        ip("link set bond0 up master br0");
+        let guest = TestPort::open(lab, "guest", Some("br0"), &json!({}));
+        let watch = guest.watch();
+        await_port(&watch, PortState::Isolated, ALONE);
+        ip("link set partner up");
+        await_port(&watch, PortState::Up, "");
+        // The partner sends no more LACP frames, but its member keeps the carrier.
+        ip("link set partner down");
+        await_port(&watch, PortState::Isolated, ALONE);
+        assert!(run("ip link show dev bond0").contains("LOWER_UP"));
+    });
+}
+
+#[test]
 fn openvswitch_ports_have_their_vlans_filters_and_rate_limits() {
     in_host_vm(|lab| {
         run("modprobe openvswitch");

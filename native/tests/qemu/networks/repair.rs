@@ -1,8 +1,11 @@
 //! The watch repairs ports and follows them to their uplinks.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
 
 use kemari_engine::network::{PortState, Watch};
+use rustix::mount::{UnmountFlags, mount_bind, unmount};
 use serde_json::{Value, json};
 
 use super::frames::{GUEST, PEER, STRANGER, TestPort, plain, run};
@@ -202,5 +205,86 @@ fn openvswitch_port_returns_and_follows_a_patch_port_to_a_bond() {
         assert_eq!(run("ovs-vsctl get Port guest tag"), "20");
         run("ovs-vsctl del-br ovs0");
         await_port(&watch, PortState::Down, "the bridge ovs0 does not exist");
+    });
+}
+
+#[test]
+fn openvswitch_port_stays_attached_beside_a_fake_bridge_for_its_vlan() {
+    in_lab(|lab| {
+        let switch = Switch::start("netdev");
+        switch.add_bridge("ovs0");
+        run("ovs-vsctl --timeout=60 add-br vlan20 ovs0 20");
+        add_cable("eth0", "switch");
+        run("ovs-vsctl add-port ovs0 eth0");
+        let settings = json!({"openvswitch": {}, "vlan": {"tagged": [], "native": 20}});
+        let guest = TestPort::open(lab, "guest", Some("ovs0"), &settings);
+        let record = || run("ovs-vsctl get Port guest _uuid");
+        let (before, watch) = (record(), guest.watch());
+        check_carrier(&watch);
+        // An uplink with the tag belongs to the fake bridge too.
+        run("ovs-vsctl set Port eth0 tag=20");
+        check_carrier(&watch);
+        assert_eq!(record(), before);
+    });
+}
+
+/// Replaces `program` in the test's mount namespace with a script. The script finds the real program in `$real`.
+fn replace_tool(lab: &Lab, program: &str, script: &str) -> PathBuf {
+    let path = fs::canonicalize(run(&format!("which {program}"))).expect("the program");
+    let [real, mock] = [program, "mock"].map(|name| lab.folder().join(name));
+    fs::copy(&path, &real).expect("copy");
+    fs::write(
+        &mock,
+        format!("#!/bin/sh\nreal={}\n{script}\n", real.display()),
+    )
+    .expect("write");
+    fs::set_permissions(&mock, fs::Permissions::from_mode(0o755)).expect("chmod");
+    mount_bind(&mock, &path).expect("mount");
+    path
+}
+
+/// Some builds of iproute2 crash when they print the details of a VXLAN device.
+#[test]
+fn port_is_inspected_and_repaired_although_ip_crashes_on_a_device() {
+    in_lab(|lab| {
+        let script = r#"case "$*" in *-details*) kill -KILL $$ ;; esac; exec "$real" "$@""#;
+        replace_tool(lab, "ip", script);
+        let (_guest, watch) = watched(lab, Some("br0"), &json!({}));
+        await_port(&watch, PortState::Isolated, "br0 has no uplink");
+        ip("link set guest nomaster");
+        ip("link add vx0 up master br0 type vxlan id 7 dstport 4789");
+        await_port(&watch, PortState::Up, "");
+        assert!(run("ip link show dev guest").contains("master br0"));
+    });
+}
+
+#[test]
+fn failed_inspection_is_reported_until_one_succeeds() {
+    in_lab(|lab| {
+        let switch = Switch::start("netdev");
+        switch.add_bridge("ovs0");
+        let (_guest, watch) = watched(lab, Some("ovs0"), &openvswitch::base());
+        await_port(&watch, PortState::Isolated, "ovs0 has no uplink");
+        let tool = replace_tool(lab, "ovs-vsctl", "echo no database >&2; exit 1");
+        add_cable("eth0", "switch");
+        let report = watch.report();
+        assert_eq!(eventually("the error", || report.error()), "no database");
+        assert_eq!(report.ports()[0].state, PortState::Isolated);
+        unmount(&tool, UnmountFlags::DETACH).expect("unmount");
+        eventually("no error", || report.error().is_none().then_some(()));
+    });
+}
+
+#[test]
+fn uplink_counts_only_when_stp_lets_it_forward() {
+    in_lab(|lab| {
+        let (_guest, watch) = watched(lab, Some("br0"), &json!({}));
+        ip("link set br0 type bridge stp_state 1 forward_delay 3000");
+        add_cable("eth0", "switch");
+        ip("link set eth0 master br0");
+        await_port(&watch, PortState::Down, "the bridge port eth0 is listening");
+        ip("link set br0 type bridge stp_state 0");
+        run("bridge link set dev eth0 state 3");
+        await_port(&watch, PortState::Up, "");
     });
 }
