@@ -195,7 +195,9 @@ export const limits = {
   announce_ms: 2_000,
   /** Age at which a network fault moves the guest. It exceeds the time that the other node needs to publish the same fault. */
   network_grace_ms: 1_500,
-  /** The time that a link must stay up after its first fault, and the further time without a fault that ends the doubling. */
+  /** The least time that a link must stay up after a fault. With STP's default timers, a switch port forwards after 30 s. */
+  network_forwarding_ms: 35_000,
+  /** The hold time that each further fault doubles, and the further time without a fault that ends the doubling. */
   network_hold_ms: 10_000,
   network_forget_ms: 300_000,
   /** Age at which a network fault moves the guest even to a link that is in its hold time. */

@@ -3,8 +3,8 @@ import type { PortStatus } from '../../engine/messages.js';
 import { rankOf, type Link, type LinkState } from './decide-network.js';
 
 /**
- * Damps a link that flaps. A fault counts after the grace time, and an improvement after a hold time. Each further fault
- * doubles that time.
+ * Damps a link that flaps. A fault counts after the grace time, and an improvement after a hold time. That time
+ * outlasts STP on the switch, and grows with repeated faults.
  */
 export class LinkHistory {
   #faults = 0;
@@ -18,7 +18,10 @@ export class LinkHistory {
     if (unchanged_ms >= limits.network_grace_ms) {
       if (rank < rankOf(this.#lasting)) this.#faults += 1;
       this.#lasting = state;
-      const hold_ms = limits.network_hold_ms * 2 ** (this.#faults - 1);
+      const hold_ms = Math.max(
+        limits.network_forwarding_ms,
+        limits.network_hold_ms * 2 ** (this.#faults - 1),
+      );
       if (rank < rankOf(this.#settled) || unchanged_ms >= hold_ms) this.#settled = state;
       if (state !== 'down' && unchanged_ms >= hold_ms + limits.network_forget_ms) this.#faults = 0;
     }

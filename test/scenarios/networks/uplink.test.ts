@@ -1,5 +1,5 @@
 // Faults of the guest's network on one cluster. The interface has a filter, so each engine has an nft process.
-// Each fault doubles a node's hold time until its instance restarts. The order of the tests keeps that time short.
+// Repeated faults double a node's hold time until its instance restarts. The order of the tests keeps that time short.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, expect, test } from 'vitest';
 import {
@@ -11,6 +11,7 @@ import {
 } from '../../lab/guest-network.js';
 import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
 import { createCommand, moveCommand } from '../../lab/kemari/resource.js';
+import { switchPort } from '../../lab/networks.js';
 import { ClusterActions } from '../cluster-actions.js';
 import { startTraffic, useProtectedGuest } from '../hooks.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
@@ -93,7 +94,7 @@ test('a secondary without a carrier refuses a move, but survives the primary', a
   expect(await guest.coldBoots()).toBe(1);
 });
 
-test('the loss of the link outweighs a preference, but neither maintenance mode nor a ban', async () => {
+test('the loss of the link outweighs a preference until STP forwards, but neither maintenance mode nor a ban', async () => {
   const { primary, secondary, traffic, actions } = await begin();
   const clone = `${RESOURCE}-clone`;
   await shell(primary, `pcs constraint location add home ${clone} ${primary} INFINITY`);
@@ -110,8 +111,16 @@ test('the loss of the link outweighs a preference, but neither maintenance mode 
   await traffic.answered(50);
   await sleep(QUIET_MS);
   expect(await actions.list()).toEqual([`demote ${primary}`, `promote ${secondary}`]);
+  // The switch port has a carrier at once, but listens and learns for 30 s.
+  const onSwitch = (line: string) => guest.lab.hub.run(line.split(' '));
+  await onSwitch('ip link set lan type bridge stp_state 1 forward_delay 1500');
   await restoreUplink(guest.lab, primary);
+  const port = () => onSwitch(`bridge link show dev ${switchPort(primary, 'lan')}`);
+  await expect.poll(port, WAIT).toContain('state learning');
   await guest.promotedOn(primary, WAIT.timeout);
+  expect(await port()).toContain('state forwarding');
+  await onSwitch('ip link set lan type bridge stp_state 0');
+  await onSwitch('ip link set lan type bridge forward_delay 0');
   await traffic.answered(50);
   await shell(primary, 'pcs constraint remove home');
 });

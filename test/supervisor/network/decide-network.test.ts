@@ -74,7 +74,7 @@ test('a secondary ignores a brief fault, but not during the hold time of an earl
   const refuses = (state: 'up' | 'down', unchanged_ms: number) =>
     isWorseThanPrimary([history.see({ ...PORT, state, unchanged_ms })], ['up']);
   expect([refuses('down', 500), refuses('down', 1500), refuses('up', 5000)]).toEqual([false, true, true]);
-  expect([refuses('down', 500), refuses('up', 10_000)]).toEqual([true, false]);
+  expect([refuses('down', 500), refuses('up', 35_000)]).toEqual([true, false]);
 });
 
 test('a port that returns without an uplink is not recovering', () => {
@@ -114,7 +114,7 @@ test('a secondary uses the words that a primary of release 0.4.0 matches before 
   expect(reason('recovering')).toMatch(/must stay up for a while before the guest moves here$/);
 });
 
-test('the hold time doubles with each fault, until the link has been steady', () => {
+test('the hold time outlasts STP and grows with repeated faults, until the link has been steady', () => {
   const history = new LinkHistory();
   const see = (state: 'up' | 'down', unchanged_ms: number) =>
     history.see({ ...PORT, state, unchanged_ms }).state;
@@ -125,7 +125,7 @@ test('the hold time doubles with each fault, until the link has been steady', ()
     expect([see('up', 5000), see('down', 100)]).toEqual(['recovering', 'down']);
     expect([see('up', hold_ms - 1), see('up', hold_ms)]).toEqual(['recovering', 'up']);
   };
-  for (const hold_ms of [10_000, 20_000, 40_000, 80_000]) expectHold(hold_ms);
+  for (const hold_ms of [35_000, 35_000, 40_000, 80_000]) expectHold(hold_ms);
   see('up', 380_000);
-  expectHold(10_000);
+  expectHold(35_000);
 });
