@@ -19,7 +19,7 @@ import type { VmSettings } from '../doctor/settings.js';
 import { bootsFromLegacyVirtio } from '../domain/devices/bios-boot.js';
 import type { EngineStatus } from '../engine/messages.js';
 import { swtpmProfileRemedy } from '../host/apparmor.js';
-import { listBridges } from '../host/bridges.js';
+import { listBridges } from '../host/links.js';
 import { findDefinedDomain } from '../host/libvirt.js';
 import { lacksAddress } from '../host/local-address.js';
 import { resolvePath } from '../host/mounts.js';

@@ -1,17 +1,21 @@
 // Probes the network devices and tools that the ports of a VM need.
-import { execa } from 'execa';
 import * as v from 'valibot';
-import { AgentError, messageOf, quote, systemCodeOf } from '../common/error.js';
-import { limits } from '../common/limits.js';
+import { AgentError, quote } from '../common/error.js';
 import { installCommand } from './install-hint.js';
+import { runPiped } from './piped-tool.js';
 
-const links = v.array(
-  v.object({
-    ifname: v.string(),
-    linkinfo: v.optional(
-      v.object({ info_data: v.optional(v.object({ vlan_filtering: v.optional(v.number()) })) }),
-    ),
-  }),
+const ipOutput = v.pipe(
+  v.string(),
+  v.parseJson(),
+  v.array(
+    v.object({
+      /** Some versions of iproute2 print an empty object for each link that a filter excludes. */
+      ifname: v.optional(v.string()),
+      linkinfo: v.optional(
+        v.object({ info_data: v.optional(v.object({ vlan_filtering: v.optional(v.number()) })) }),
+      ),
+    }),
+  ),
 );
 
 export interface Link {
@@ -19,39 +23,44 @@ export interface Link {
   readonly filters_vlans: boolean;
 }
 
-/** The message of a failed command ends with the tool's own words. */
-function lastLine(error: unknown): string {
-  return quote(messageOf(error).split('\n').at(-1) ?? '');
+/** Shows the caller's network namespace. /sys/class/net may show another one. */
+async function show(...args: readonly string[]): Promise<Link[]> {
+  const text = await runPiped('ip', ['-json', ...args], 'install iproute2');
+  const { success, output } = v.safeParse(ipOutput, text);
+  if (!success)
+    throw new AgentError(
+      'missing-requirement',
+      `failed to parse the output of ip ("${quote(text)}"): update iproute2`,
+    );
+  return output.flatMap(({ ifname: name, linkinfo }) =>
+    name === undefined ? [] : { name, filters_vlans: linkinfo?.info_data?.vlan_filtering === 1 },
+  );
 }
 
-async function probe(program: string, args: readonly string[], remedy: string): Promise<string> {
-  try {
-    return (await execa(program, args, { timeout: limits.host_probe_ms, maxBuffer: limits.host_probe_bytes }))
-      .stdout;
-  } catch (error) {
-    const cause = systemCodeOf(error) ?? lastLine(error);
-    throw new AgentError('missing-requirement', `failed to run ${program} (${cause}): ${remedy}`, {
-      cause: error,
-    });
-  }
+/** The names of the Linux bridges. @throws AgentError missing-requirement */
+export async function listBridges(): Promise<string[]> {
+  return (await show('link', 'show', 'type', 'bridge')).map(({ name }) => name);
 }
 
-/** The interfaces in the caller's network namespace. @throws AgentError missing-requirement */
+/**
+ * Asks for the details of bridges only, because some builds of ip crash on those of other devices.
+ * @throws AgentError missing-requirement
+ */
 export async function listLinks(): Promise<Link[]> {
-  const text = await probe('ip', ['-json', '-details', 'link', 'show'], 'install iproute2');
-  return v.parse(links, JSON.parse(text)).map(({ ifname, linkinfo }) => ({
-    name: ifname,
-    filters_vlans: linkinfo?.info_data?.vlan_filtering === 1,
-  }));
+  const [all, bridges] = await Promise.all([
+    show('link', 'show'),
+    show('-details', 'link', 'show', 'type', 'bridge'),
+  ]);
+  return all.map((link) => bridges.find(({ name }) => name === link.name) ?? link);
 }
 
 /** @throws AgentError missing-requirement */
 export async function listOpenvswitchBridges(): Promise<string[]> {
   const remedy = `install Open vSwitch (${installCommand('openvswitch')}) and start it`;
-  return (await probe('ovs-vsctl', ['--timeout=5', 'list-br'], remedy)).split('\n');
+  return (await runPiped('ovs-vsctl', ['--timeout=5', 'list-br'], remedy)).split('\n');
 }
 
 /** @throws AgentError missing-requirement */
 export async function checkNftables(): Promise<void> {
-  await probe('nft', ['--version'], `run ${installCommand('nftables')}`);
+  await runPiped('nft', ['--version'], `run ${installCommand('nftables')}`);
 }

@@ -1,10 +1,9 @@
 import { join } from 'node:path';
 import type { Element } from '../common/xml.js';
-import { listBridges } from './bridges.js';
 import { flashSize, listFirmware, type Firmware } from './firmware.js';
 import { baseImages } from './images.js';
 import { readLibvirtDefinition, type LibvirtObject } from './libvirt.js';
-import { checkNftables, listLinks, listOpenvswitchBridges } from './links.js';
+import { checkNftables, listBridges, listLinks, listOpenvswitchBridges } from './links.js';
 import { resolvePath } from './mounts.js';
 import { installedEmulator, isExecutable, queryCapabilities, queryCpus } from './qemu.js';
 
