@@ -20,11 +20,18 @@ const NOBODY: u32 = 65_534;
 const ISOLATE: u8 = 1;
 
 unsafe extern "C" {
+    safe fn geteuid() -> libc::uid_t;
     safe fn tzset();
 }
 
 /// Starts the thread that serves `socket`. Call this before any other thread exists.
 pub(crate) fn init(socket: c_int) {
+    // An SELinux domain transition clears the parent-death signal. The engine may have died while it was clear.
+    // Only an engine without privileges closes the socket before the reply.
+    if die_with_parent().is_ok() && geteuid() == 0 && is_closed(socket) {
+        // SAFETY: no pointers.
+        unsafe { libc::_exit(1) };
+    }
     forbid_new_privileges();
     if let Err(error) = network::forbid_rings() {
         reply(socket, errno_of(&error));
@@ -83,12 +90,27 @@ fn confine(isolate: bool, parent: u32) -> io::Result<()> {
         return Err(io::Error::from_raw_os_error(libc::EPERM));
     }
     // A change of credentials clears the parent-death signal. The parent may have died while it was clear.
-    prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL.unsigned_abs().into())?;
+    die_with_parent()?;
     if std::os::unix::process::parent_id() != parent {
         // SAFETY: no pointers.
         unsafe { libc::_exit(1) };
     }
     Ok(())
+}
+
+fn die_with_parent() -> io::Result<()> {
+    prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL.unsigned_abs().into())
+}
+
+/// Whether the other end of `socket` is closed.
+fn is_closed(socket: c_int) -> bool {
+    let mut polled = libc::pollfd {
+        fd: socket,
+        events: 0,
+        revents: 0,
+    };
+    // SAFETY: `polled` is a valid local.
+    unsafe { libc::poll(&raw mut polled, 1, 0) == 1 && polled.revents & libc::POLLHUP != 0 }
 }
 
 /// The C library applies these calls to all threads (nptl(7)). The kernel then clears their capabilities.

@@ -50,6 +50,10 @@ fn main() {
             first_udp_socket,
         ),
         ("a socket emulates a TAP device with offloads", tap_device),
+        (
+            "a process that has lost its parent-death signal still ends with the engine",
+            lost_death_signal,
+        ),
         ("kvmclock and the TSC advance after a state load", kvm),
     ];
     // Name the threads and print the summary as the standard harness does; `skip` and the test runner rely on both.
@@ -67,6 +71,10 @@ fn child(scenario: &str) {
         "kvm" => with_kvm::run(),
         "orders" => open_udp_sockets(),
         "tap" => with_tap::run(),
+        "death-signal" => {
+            let signal = rustix::process::parent_process_death_signal().expect("prctl");
+            println!("{}", signal.map_or(0, rustix::process::Signal::as_raw));
+        }
         "null" => {
             // SAFETY: deliberately invalid. The test expects this process to crash.
             unsafe { std::ptr::null_mut::<u8>().write_volatile(1) }
@@ -302,6 +310,26 @@ fn tap_device() {
     }
     assert!(child.wait().expect("wait").success());
     assert_eq!((page.offloads(0), page.offloads(1)), (0, 3));
+}
+
+// The child starts without the signal, as it does after an SELinux domain transition.
+fn lost_death_signal() {
+    let run = |is_engine_alive: bool| {
+        let (ours, theirs) = std::os::unix::net::UnixStream::pair().expect("socketpair");
+        let _ours = is_engine_alive.then_some(ours);
+        let mut command = Command::new(std::env::current_exe().expect("locate the test binary"));
+        command
+            .args(["child", "death-signal"])
+            .env("LD_PRELOAD", built::preload())
+            .env("KEMARI_PRELOAD_CONFINE", "0")
+            .stdin(std::os::fd::OwnedFd::from(theirs));
+        command.output().expect("run the child")
+    };
+    assert_eq!(
+        numbers(&run(true)),
+        [u64::from(libc::SIGKILL.unsigned_abs())]
+    );
+    assert_eq!(run(false).status.code(), Some(1));
 }
 
 fn crashes() {
