@@ -121,3 +121,11 @@ test('a missing build output is reported', async () => {
   expect(result.exitCode).toBe(1);
   expect(result.stderr).toBe("dist/kemari-engine does not exist: run 'npm run build' first");
 });
+
+test.each([`witness/${UNIT}`, 'monitoring/kemari-metrics.service'])(
+  "%s starts a program that SELinux lets leave systemd's domain",
+  async (unit) => {
+    const text = await readFile(join(packaging, unit), 'utf8');
+    expect(text.match(/^ExecStart=\S+ \S+/gm)).toEqual(['ExecStart=/usr/bin/env /usr/sbin/kemari']);
+  },
+);
