@@ -23,7 +23,7 @@ export const drillCommand: Command = {
     { name: 'json', summary: 'Print one JSON object' },
   ],
   examples: [
-    ['kemari drill vm1 --ping 192.0.2.10', 'Test a failover and the path to the guest'],
+    ['kemari drill vm1 --ping 192.0.2.10', 'Test a failover and the path from another node to the guest'],
     ['kemari drill vm1 --fence --yes --json', 'Also test the fence device, from a script'],
   ],
   codes: [

@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { resourceOfArgument } from '../../actions/context.js';
 import { AgentError, quote } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
-import type { Environment } from '../../common/paths.js';
+import { pathsOf, type Environment } from '../../common/paths.js';
 import { printable } from '../../common/printable.js';
 import { writeAll } from '../../common/write-all.js';
 import { requireRoot } from '../../disks/configured-vm.js';
@@ -14,9 +14,11 @@ import { readOverview } from '../../monitoring/overview.js';
 import { readHazards } from '../../monitoring/read-hazards.js';
 import { lastFencings } from '../../pacemaker/fencing-history.js';
 import { cibConfiguration, fencingHistory, nodeName } from '../../pacemaker/tools.js';
+import { readSpec } from '../../state/launch.js';
 import { awaitArming } from '../check-protection.js';
 import { withProgress } from '../progress.js';
 import { parseRemoteShell } from '../rsh-option.js';
+import { pingNodes, type PingRequest } from './ping-probe.js';
 import { planDrill, type DrillEvidence, type Plan } from './plan.js';
 import { describePlan, describeReport, reportOf, RESULT_CODES, type Report } from './report.js';
 import { DrillRun } from './run.js';
@@ -52,10 +54,10 @@ export async function drill(options: DrillOptions, env: Environment): Promise<nu
 }
 
 async function perform(options: DrillOptions, env: Environment): Promise<Report> {
-  const { fence, yes, ping } = options;
+  const { fence, yes, ping: address } = options;
   const [rsh, timeout_ms] = [parseRemoteShell(options.rsh), timeoutOf(options.timeout)];
-  if (ping !== undefined && isIP(ping) === 0)
-    throw new AgentError('refused', `invalid --ping "${quote(ping)}": give the guest's IP address`);
+  if (address !== undefined && isIP(address) === 0)
+    throw new AgentError('refused', `invalid --ping "${quote(address)}": give the guest's IP address`);
   if (!yes && !isatty(0))
     throw new AgentError('refused', 'standard input is not a terminal: confirm with --yes');
   requireRoot('drill');
@@ -65,16 +67,28 @@ async function perform(options: DrillOptions, env: Environment): Promise<Report>
     local_node: await nodeName(),
   };
   const plan = await requirePlan(request, env);
+  const ping = address === undefined ? undefined : await pingRequest(address, plan, request.local_node, env);
   print(2, describePlan(plan));
   if (!yes && !(await isConfirmed())) throw new AgentError('refused', 'it was not confirmed');
   const verify = async () => {
     if (!isDeepStrictEqual(await requirePlan(request, env), plan))
-      throw new AgentError('refused', 'a resource has moved meanwhile: run the command again');
+      throw new AgentError('refused', 'the cluster has changed meanwhile: run the command again');
   };
   const findings = await withProgress((_, signal) =>
     new DrillRun(plan, { env, local_node: request.local_node, rsh, ping, timeout_ms, signal }).run(verify),
   );
   return reportOf(plan, findings);
+}
+
+async function pingRequest(
+  address: string,
+  plan: Plan,
+  local_node: string,
+  env: Environment,
+): Promise<PingRequest> {
+  const spec = plan.vms[0]?.survivor === local_node ? await readSpec(pathsOf(plan.resource, env)) : undefined;
+  const has_macvtap = spec?.machine.interfaces.some(({ port }) => port?.macvtap) ?? false;
+  return { address, nodes: pingNodes(plan, local_node, has_macvtap), has_macvtap };
 }
 
 function timeoutOf(seconds: string | undefined): number {

@@ -4,14 +4,12 @@ import { execa } from 'execa';
 import { monotonic } from '../../common/clock.js';
 import { quote } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
+import type { PingState } from './protocol.js';
 
 export class Ping {
+  readonly state: PingState = { replies: 0, longest_gap_ms: 0, failure: null };
   /** The monotonic time of the latest reply. */
-  replied_at_ms: number | undefined;
-  /** The longest time between two replies since {@link Ping.forgetGaps}. */
-  longest_gap_ms = 0;
-  /** Why ping has exited, if it has. */
-  failure: string | undefined;
+  #replied_at_ms: number | undefined;
   readonly stop: () => void;
 
   constructor(address: string) {
@@ -27,16 +25,20 @@ export class Ping {
       // An ICMP error begins with "From".
       if (!/^\d+ bytes from /.test(line)) return;
       const now_ms = monotonic();
-      this.longest_gap_ms = Math.max(this.longest_gap_ms, now_ms - (this.replied_at_ms ?? now_ms));
-      this.replied_at_ms = now_ms;
+      this.state.longest_gap_ms = Math.max(
+        this.state.longest_gap_ms,
+        now_ms - (this.#replied_at_ms ?? now_ms),
+      );
+      this.state.replies += 1;
+      this.#replied_at_ms = now_ms;
     });
     void child.then(({ code, stderr }) => {
-      this.failure = code === 'ENOENT' ? 'ping is not installed' : quote(stderr || 'ping exited');
+      this.state.failure = code === 'ENOENT' ? 'ping is not installed' : quote(stderr || 'ping exited');
     });
     this.stop = () => child.kill();
   }
 
   forgetGaps(): void {
-    this.longest_gap_ms = 0;
+    this.state.longest_gap_ms = 0;
   }
 }

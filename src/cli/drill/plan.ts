@@ -36,6 +36,7 @@ export interface Plan {
   readonly vms: readonly AffectedVm[];
   /** The other resources that a fencing interrupts. */
   readonly other_resources: readonly string[];
+  readonly online_nodes: readonly string[];
 }
 
 export interface Refusal {
@@ -74,7 +75,8 @@ export function planDrill(evidence: DrillEvidence): Plan | Refusal {
   if (on_fail !== undefined)
     return { reasons: [`on-fail=${on_fail} would affect all resources on ${target}: use --fence`] };
   const others = [...onTarget].filter((id) => fence && !cluster.vms.some((vm) => vm.id === id));
-  return { resource, fence, target, vms: affected, other_resources: others };
+  const online_nodes = cluster.nodes.flatMap(({ name, online }) => (online ? name : []));
+  return { resource, fence, target, vms: affected, other_resources: others, online_nodes };
 }
 
 /** The conditions of `kemari status --check`. The hazards of all VMs count, because a constraint can link two VMs. */

@@ -1,4 +1,5 @@
 // The JSON lines between `kemari drill` and `kemari relay-drill`. The two can belong to different releases.
+import { isIP } from 'node:net';
 import * as v from 'valibot';
 import { observation } from './observation.js';
 
@@ -12,13 +13,31 @@ export const relayRequest = v.variant('command', [
   v.object({ command: v.literal('watch'), ...pair }),
   /** Kills the local primary's engine and QEMU. */
   v.object({ command: v.literal('kill'), ...pair }),
+  /** Starts to ping the guest. A second request only forgets the gaps so far. Release 0.4.0 refuses this command. */
+  v.object({
+    command: v.literal('ping'),
+    address: v.pipe(
+      v.string(),
+      v.check((text) => isIP(text) !== 0),
+    ),
+  }),
   v.object({ command: v.literal('report') }),
 ]);
 export type RelayRequest = v.InferOutput<typeof relayRequest>;
 
-/** Every successful reply has the observations by resource. After an error, nothing has changed. */
-export const relayReply = v.union([
-  v.object({ ok: v.record(v.string(), observation) }),
-  v.object({ error: v.string() }),
-]);
+const pingState = v.object({
+  replies: v.number(),
+  /** The longest time between two replies since the last `ping` request. */
+  longest_gap_ms: v.number(),
+  /** Why ping has exited, if it has. */
+  failure: v.nullable(v.string()),
+});
+export type PingState = v.InferOutput<typeof pingState>;
+
+/** Every successful reply has the observations by resource. */
+const relayState = v.object({ ok: v.record(v.string(), observation), ping: v.optional(pingState) });
+export type RelayState = v.InferOutput<typeof relayState>;
+
+/** After an error, nothing has changed. */
+export const relayReply = v.union([relayState, v.object({ error: v.string() })]);
 export type RelayReply = v.InferOutput<typeof relayReply>;

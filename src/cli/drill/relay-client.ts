@@ -7,8 +7,7 @@ import { AgentError, quote } from '../../common/error.js';
 import { parseLine } from '../../common/message.js';
 import { selfCommand } from '../../common/self-command.js';
 import type { RemoteShell } from '../rsh-option.js';
-import type { Observation } from './observation.js';
-import { relayReply, type RelayRequest } from './protocol.js';
+import { relayReply, type RelayRequest, type RelayState } from './protocol.js';
 
 export class RelayClient {
   readonly #node: string;
@@ -43,11 +42,8 @@ export class RelayClient {
     };
   }
 
-  /**
-   * @returns the observations on that node, by resource
-   * @throws AgentError refused: the request had no effect; unavailable: its effect is unknown
-   */
-  async request(request: RelayRequest): Promise<Readonly<Record<string, Observation>>> {
+  /** @throws AgentError refused: the request had no effect; unavailable: its effect is unknown */
+  async request(request: RelayRequest): Promise<RelayState> {
     const unreachable = (why: string) =>
       new AgentError('unavailable', `failed to run the drill on ${this.#node}: ${why}`);
     this.#requests.write(`${JSON.stringify(request)}\n`);
@@ -58,6 +54,6 @@ export class RelayClient {
       throw unreachable(`unexpected output "${quote(line)}": make root's login scripts silent there`);
     if ('error' in reply.output)
       throw new AgentError('refused', `${this.#node} refused the drill: ${reply.output.error}`);
-    return reply.output.ok;
+    return reply.output;
   }
 }

@@ -13,29 +13,41 @@ import { requireRoot } from '../../disks/configured-vm.js';
 import { EngineClient, withEngine } from '../../engine/client.js';
 import { readProcessRecord } from '../../state/process-record.js';
 import { advance, beginWatch, isOver, isPairedWith, type Observation } from './observation.js';
+import { Ping } from './ping.js';
 import { relayRequest, type RelayReply } from './protocol.js';
 
 type Observations = Map<string, Observation>;
 
+interface Session {
+  readonly observations: Observations;
+  ping?: Ping;
+}
+
 export async function relayDrill(env: Environment): Promise<number> {
   requireRoot('relay-drill');
-  const observations: Observations = new Map();
-  for await (const line of createInterface({ input: process.stdin })) {
-    const reply: RelayReply = await perform(line, observations, env).then(
-      () => ({ ok: Object.fromEntries(observations) }),
-      (error: unknown) => ({ error: messageOf(error) }),
-    );
-    writeAll(1, `${JSON.stringify(reply)}\n`);
+  const session: Session = { observations: new Map() };
+  try {
+    for await (const line of createInterface({ input: process.stdin })) {
+      const reply: RelayReply = await perform(line, session, env).then(
+        () => ({ ok: Object.fromEntries(session.observations), ping: session.ping?.state }),
+        (error: unknown) => ({ error: messageOf(error) }),
+      );
+      writeAll(1, `${JSON.stringify(reply)}\n`);
+    }
+  } finally {
+    session.ping?.stop();
   }
   return 0;
 }
 
-async function perform(line: string, observations: Observations, env: Environment): Promise<void> {
+async function perform(line: string, session: Session, env: Environment): Promise<void> {
   const { success, output: request } = v.safeParse(relayRequest, parseLine(line));
   if (!success)
     throw new AgentError('protocol', `unknown request ${quote(line)}: install the same release on all nodes`);
-  if (request.command === 'watch') await watch(pathsOf(request.resource, env), request.peer, observations);
+  if (request.command === 'watch')
+    await watch(pathsOf(request.resource, env), request.peer, session.observations);
   if (request.command === 'kill') await kill(pathsOf(request.resource, env), request.peer);
+  if (request.command === 'ping') (session.ping ??= new Ping(request.address)).forgetGaps();
 }
 
 function notPaired({ resource }: ResourcePaths, peer: string): AgentError {

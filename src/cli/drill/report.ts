@@ -7,6 +7,8 @@ export interface Findings {
   readonly observations: ReadonlyMap<string, Observation>;
   /** The longest time without a reply to `--ping`. */
   ping_gap_ms: number | null;
+  /** The node that has sent the pings. */
+  ping_node: string | null;
   /** Why the drill failed, apart from the loss of a guest. */
   readonly failures: string[];
   /** Why the drill ended before the VMs were protected and its failure records were removed. */
@@ -23,6 +25,7 @@ export interface Report {
   readonly result: keyof typeof RESULT_CODES;
   readonly vms: readonly VmReport[];
   readonly ping_gap_ms: number | null;
+  readonly ping_node: string | null;
   readonly problems: readonly string[];
 }
 
@@ -45,7 +48,7 @@ export function describePlan({ resource, fence, target, vms, other_resources }: 
 }
 
 export function reportOf({ resource, fence, target, vms }: Plan, findings: Findings): Report {
-  const { observations, ping_gap_ms, unfinished } = findings;
+  const { observations, ping_gap_ms, ping_node, unfinished } = findings;
   const observed = vms.map((vm) => ({ ...vm, ...(observations.get(vm.resource) ?? NOTHING_OBSERVED) }));
   const failures = [
     ...observed.flatMap((vm) =>
@@ -65,13 +68,21 @@ export function reportOf({ resource, fence, target, vms }: Plan, findings: Findi
       kept_running: loss === null ? (vm.gap_ms === null ? null : true) : false,
     })),
     ping_gap_ms,
+    ping_node,
     problems: unfinished === undefined ? failures : [...failures, unfinished],
   };
 }
 
 const seconds = (ms: number | null) => (ms === null ? null : `${(ms / 1000).toFixed(2)} s`);
 
-export function describeReport({ resource, result, vms, ping_gap_ms, problems }: Report): string[] {
+export function describeReport({
+  resource,
+  result,
+  vms,
+  ping_gap_ms,
+  ping_node,
+  problems,
+}: Report): string[] {
   const describe = (vm: VmReport) => {
     const rows = [
       ['network gap', seconds(vm.gap_ms)],
@@ -85,5 +96,16 @@ export function describeReport({ resource, result, vms, ping_gap_ms, problems }:
     ];
   };
   const conclusion = { passed: 'passed', failed: 'FAILED', unfinished: 'is UNFINISHED' }[result];
-  return [...vms.flatMap(describe), `The drill ${conclusion}.`, ...problems.map((one) => `  ${one}`)];
+  const notes =
+    ping_gap_ms !== null && ping_node === vms[0]?.survivor
+      ? [
+          `The switch was not tested, because ${ping_node} has pinged its own guest. Ping the guest from a client.`,
+        ]
+      : [];
+  return [
+    ...vms.flatMap(describe),
+    ...notes,
+    `The drill ${conclusion}.`,
+    ...problems.map((one) => `  ${one}`),
+  ];
 }

@@ -13,7 +13,7 @@ import { show } from '../progress.js';
 import type { RemoteShell } from '../rsh-option.js';
 import { cleanUp, readFailureRecords, type FailureRecords } from './failure-records.js';
 import { isOver, type Observation } from './observation.js';
-import { Ping } from './ping.js';
+import { PingProbe, type PingRequest } from './ping-probe.js';
 import type { Plan } from './plan.js';
 import type { RelayRequest } from './protocol.js';
 import { RelayClient } from './relay-client.js';
@@ -23,8 +23,7 @@ export interface RunOptions {
   readonly env: Environment;
   readonly local_node: string;
   readonly rsh: RemoteShell;
-  /** The address of the named guest. */
-  readonly ping: string | undefined;
+  readonly ping: PingRequest | undefined;
   /** Counts from the fault. */
   readonly timeout_ms: number;
   readonly signal: AbortSignal;
@@ -36,7 +35,7 @@ export class DrillRun {
   readonly #relays = new Map<string, RelayClient>();
   readonly #observations = new Map<string, Observation>();
   readonly #findings: Findings;
-  #ping: Ping | undefined;
+  #ping: PingProbe | undefined;
   #began_ms = monotonic();
   /** What the drill is waiting for. */
   #pending: readonly string[] = [];
@@ -47,6 +46,7 @@ export class DrillRun {
     this.#findings = {
       observations: this.#observations,
       ping_gap_ms: null,
+      ping_node: null,
       failures: [],
       unfinished: undefined,
     };
@@ -70,7 +70,6 @@ export class DrillRun {
       }
       return this.#findings;
     } finally {
-      this.#ping?.stop();
       for (const relay of this.#relays.values()) relay.close();
     }
   }
@@ -82,18 +81,13 @@ export class DrillRun {
     for (const node of new Set([...(fence ? [] : [target]), ...vms.map(({ survivor }) => survivor)]))
       await this.#ask(node, { command: 'hello' });
     if (ping !== undefined) {
-      this.#ping = new Ping(ping);
-      if (!(await this.#awaitReply(this.#ping, limits.drill_ping_check_ms))) {
-        const why = this.#ping.failure ?? 'no reply';
-        throw new AgentError(
-          'refused',
-          `failed to ping ${ping} from this node (${why}): correct that, or omit --ping`,
-        );
-      }
+      this.#ping = await PingProbe.start(ping, (node) => this.#relayOn(node), signal);
+      this.#findings.ping_node = this.#ping.node;
     }
     const [before] = await Promise.all([readFailureRecords(), verify()]);
     for (const { resource, survivor } of vms)
       await this.#ask(survivor, { command: 'watch', resource, peer: target });
+    await this.#ping?.restart();
     signal.throwIfAborted();
     return before;
   }
@@ -106,7 +100,6 @@ export class DrillRun {
     void tool('logger', ['-t', 'kemari', '-p', 'daemon.notice', `${resource}: drill: ${what}`]).catch(
       () => '',
     );
-    this.#ping?.forgetGaps();
     this.#began_ms = monotonic();
     this.#note([what]);
     if (!fence) {
@@ -160,29 +153,14 @@ export class DrillRun {
     }
   }
 
-  async #measurePing(ping: Ping): Promise<void> {
+  async #measurePing(ping: PingProbe): Promise<void> {
     const { resource, vms } = this.#plan;
-    if (await this.#awaitReply(ping, limits.drill_ping_reply_ms)) {
-      this.#findings.ping_gap_ms = ping.longest_gap_ms;
-      ping.stop();
-      return;
-    }
-    if (ping.failure !== undefined) throw new AgentError('unavailable', `ping failed: ${ping.failure}`);
+    this.#findings.ping_gap_ms = (await ping.awaitReply(limits.drill_ping_reply_ms)) ?? null;
+    if (this.#findings.ping_gap_ms !== null) return;
     const survivor = vms[0]?.survivor ?? '';
     const failure = `${resource} does not answer ping on ${survivor}: check the bridge and the switch port of ${survivor}`;
     this.#findings.failures.push(failure);
     this.#note([failure]);
-  }
-
-  /** Whether a new reply arrives in time. */
-  async #awaitReply(ping: Ping, timeout_ms: number): Promise<boolean> {
-    const began_ms = monotonic();
-    while ((ping.replied_at_ms ?? 0) <= began_ms) {
-      this.#options.signal.throwIfAborted();
-      if (ping.failure !== undefined || monotonic() - began_ms > timeout_ms) return false;
-      await sleep(limits.poll_ms);
-    }
-    return true;
   }
 
   /** What remains until all VMs are protected and Pacemaker has recovered the killed instance. */
@@ -231,12 +209,16 @@ export class DrillRun {
     await Promise.all([...survivors].map((node) => this.#ask(node, { command: 'report' })));
   }
 
-  async #ask(node: string, request: RelayRequest): Promise<void> {
+  #relayOn(node: string): RelayClient {
     const { local_node, rsh } = this.#options;
     const relay = this.#relays.get(node) ?? new RelayClient(node, node === local_node ? undefined : rsh);
     this.#relays.set(node, relay);
-    for (const [resource, seen] of Object.entries(await relay.request(request)))
-      this.#observations.set(resource, seen);
+    return relay;
+  }
+
+  async #ask(node: string, request: RelayRequest): Promise<void> {
+    const { ok } = await this.#relayOn(node).request(request);
+    for (const [resource, seen] of Object.entries(ok)) this.#observations.set(resource, seen);
   }
 
   #note(lines: readonly string[]): void {

@@ -8,7 +8,7 @@ import type { Plan } from '../../../src/cli/drill/plan.js';
 import { parseXml } from '../../../src/common/xml.js';
 
 const KILL: Plan = {
-  ...{ resource: 'vm1', fence: false, target: 'n1', other_resources: [] },
+  ...{ resource: 'vm1', fence: false, target: 'n1', other_resources: [], online_nodes: [] },
   vms: [{ resource: 'vm1', loses: 'primary', survivor: 'n2' }],
 };
 

@@ -49,7 +49,7 @@ const refusal = (...reasons: RegExp[]) => ({
 
 test.each(['n1', 'n2', 'n3'])('a kill from %s affects only the named VM', (local_node) => {
   expect(planDrill(evidence({ vm1: PAIR, vm2: { n1: 'solo' } }, { local_node }))).toEqual({
-    ...{ resource: 'vm1', fence: false, target: 'n1', other_resources: [] },
+    ...{ resource: 'vm1', fence: false, target: 'n1', other_resources: [], online_nodes: ['n1', 'n2', 'n3'] },
     vms: [{ resource: 'vm1', loses: 'primary', survivor: 'n2' }],
   });
 });

@@ -4,7 +4,7 @@ import type { Plan } from '../../../src/cli/drill/plan.js';
 import { describePlan, describeReport, reportOf, type Findings } from '../../../src/cli/drill/report.js';
 
 const PLAN: Plan = {
-  ...{ resource: 'vm1', fence: true, target: 'n1', other_resources: ['ip'] },
+  ...{ resource: 'vm1', fence: true, target: 'n1', other_resources: ['ip'], online_nodes: [] },
   vms: [
     { resource: 'vm1', loses: 'primary', survivor: 'n2' },
     { resource: 'vm2', loses: 'replica', survivor: 'n3' },
@@ -14,7 +14,14 @@ const SURVIVED: Observation = { gap_ms: 1234, unprotected_ms: 20_000, loss: null
 
 function report(vm2: Observation, change: Partial<Findings> = {}) {
   const observations = new Map(Object.entries({ vm1: SURVIVED, vm2 }));
-  return reportOf(PLAN, { observations, ping_gap_ms: null, failures: [], unfinished: undefined, ...change });
+  return reportOf(PLAN, {
+    observations,
+    ping_gap_ms: null,
+    ping_node: null,
+    failures: [],
+    unfinished: undefined,
+    ...change,
+  });
 }
 
 test('the announcement names everything that a fencing affects', () => {
@@ -26,7 +33,7 @@ test('the announcement names everything that a fencing affects', () => {
 });
 
 test('the ping gap belongs to the named VM', () => {
-  expect(describeReport(report(SURVIVED, { ping_gap_ms: 1300 }))).toEqual([
+  expect(describeReport(report(SURVIVED, { ping_gap_ms: 1300, ping_node: 'n3' }))).toEqual([
     'vm1: the guest kept running on n2',
     '  network gap  1.23 s',
     '  ping gap     1.30 s',
@@ -34,6 +41,13 @@ test('the ping gap belongs to the named VM', () => {
     'vm2: the guest kept running on n3',
     '  network gap  1.23 s',
     '  unprotected  20.00 s',
+    'The drill passed.',
+  ]);
+});
+
+test('pings from the survivor do not count as a test of the switch', () => {
+  expect(describeReport(report(SURVIVED, { ping_gap_ms: 1300, ping_node: 'n2' })).slice(-2)).toEqual([
+    'The switch was not tested, because n2 has pinged its own guest. Ping the guest from a client.',
     'The drill passed.',
   ]);
 });

@@ -3,7 +3,7 @@ import { createInterface } from 'node:readline';
 import { beforeAll, expect, onTestFinished, test } from 'vitest';
 import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
 import { createCommand, moveCommand } from '../../lab/kemari/resource.js';
-import { SUBNETS } from '../../lab/networks.js';
+import { SUBNETS, switchPort } from '../../lab/networks.js';
 import type { ExecResult } from '../../lab/place.js';
 import { startTraffic, useProtectedGuest } from '../hooks.js';
 import { ProtectedGuest } from '../protected-guest.js';
@@ -106,6 +106,32 @@ test("a kill on the primary keeps the connection, and removes only the drill's f
   await traffic.answered(50);
 });
 
+test('a kill from the secondary pings from the other node, and notices that the switch drops the frames', async () => {
+  const [primary, secondary] = await pair();
+  const { lab } = guest;
+  const addresses = (change: string) =>
+    Promise.all(
+      lab.nodes.map((node, at) =>
+        lab.node(node).run(['sh', '-ec', `ip address flush dev br0; ${change.replace('N', String(at))}`]),
+      ),
+    );
+  await addresses(`ip address add ${SUBNETS.lan}.20N/24 dev br0`);
+  // Like port security, this leaves the carrier up. The secondary still reaches its own guest.
+  const port = (...master: string[]) =>
+    lab.hub.run(['ip', 'link', 'set', switchPort(secondary, 'lan'), ...master]);
+  await port('nomaster');
+  const { exit_code, stdout } = await withRemoteShell(guest, primary, () =>
+    kemari(guest, secondary, 'drill', '--yes', '--json', '--ping', guest.address, ...RSH_OPTION),
+  );
+  await port('master', 'lan');
+  await addresses(':');
+  expect([exit_code, JSON.parse(stdout)]).toMatchObject([
+    2,
+    { ping_node: primary, problems: [expect.stringContaining(`the switch port of ${secondary}`)] },
+  ]);
+  expect((await lab.exec(primary, ['pgrep', '-x', 'ping'])).exit_code).toBe(1);
+});
+
 test('after an interrupt, the guest survives a kill from the secondary, and the printed steps finish the drill', async () => {
   const [primary, secondary] = await pair();
   const { lab } = guest;
@@ -143,7 +169,8 @@ test('a fencing keeps the connections of both guests', async () => {
     unprotected_ms: expect.any(Number) as number,
   };
   expect(outputOf(await kemari(guest, secondary, 'drill', '--fence', '--yes', '--json'))).toEqual({
-    ...{ resource: 'vm1', fault: 'fence', node: primary, result: 'passed', ping_gap_ms: null, problems: [] },
+    ...{ resource: 'vm1', fault: 'fence', node: primary, result: 'passed', problems: [] },
+    ...{ ping_gap_ms: null, ping_node: null },
     vms: [
       { resource: 'vm1', loses: 'primary', survivor: secondary, ...times },
       { resource: 'vm2', loses: 'replica', survivor: secondary, ...times },
