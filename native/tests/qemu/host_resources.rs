@@ -60,11 +60,13 @@ fn host_tuning_applies_on_both_nodes_and_an_absent_cpu_only_warns() {
 #[test]
 fn numa_policy_applies_in_both_roles_and_an_absent_node_only_warns() {
     in_lab(|lab| {
-        for (node, numa_node, policy, warnings) in
-            [(1, 0, " bind:0 ", 0), (2, 1023, " default ", 1)]
-        {
+        for (node, numa_node, policy, warnings) in [
+            (1, Some(0), " bind:0 ", 0),
+            (2, Some(1023), " local ", 1),
+            (1, None, " local ", 0),
+        ] {
             let mut spec = firmware::spec(lab, node);
-            let numa = json!({"mode": "strict", "nodes": [numa_node]});
+            let numa = numa_node.map(|one| json!({"mode": "strict", "nodes": [one]}));
             spec["machine"]["host_tuning"] =
                 json!({"vcpus": [], "emulator": {}, "locks_memory": false, "numa": numa});
             let engine = Engine::start(&spec);

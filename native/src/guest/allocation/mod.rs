@@ -117,6 +117,7 @@ fn allocate_within(
     let mib = bytes >> 20;
     let refused = |source| AllocationError::Refused { mib, source };
     let file = MemoryFile::create(name, bytes).map_err(refused)?;
+    numa::prevent_balancing(&file);
     let mut placement = numa.map(|numa| Placement::apply(&file, numa));
     for done in (0..bytes).step_by(STEP_BYTES) {
         let needed = (bytes - done) as u64 + spare;

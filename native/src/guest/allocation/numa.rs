@@ -1,4 +1,4 @@
-//! Applies `<numatune>` to an allocation. A failure is only logged. The hosts may have different NUMA nodes, and that must not
+//! Sets the NUMA policy of an allocation. A failure is only logged. The hosts may have different NUMA nodes, and that must not
 //! prevent a replica.
 
 use super::STEP_BYTES;
@@ -8,6 +8,13 @@ use crate::sys::memory_policy;
 
 /// `MPOL_PREFERRED_MANY` of linux/mempolicy.h (Linux 5.15).
 const MPOL_PREFERRED_MANY: libc::c_int = 5;
+
+/// Gives `file` an explicit policy that allocates as the default one does. Automatic NUMA balancing skips such a file
+/// (`vma_policy_mof`, mm/mempolicy.c). Its scans would unmap guest RAM from KVM, whose dirty log then counts reads as writes.
+pub(super) fn prevent_balancing(file: &MemoryFile) {
+    // A kernel without NUMA support refuses the call, and has no balancing either.
+    let _ = memory_policy::set(file, libc::MPOL_LOCAL, &[]);
+}
 
 /// The policy of a memory file during its allocation.
 pub(super) struct Placement<'a> {
