@@ -122,6 +122,7 @@ export const machineSpec = v.strictObject({
       cpu_shares: v.optional(v.number()),
       locks_memory: v.boolean(),
       numa: v.optional(v.strictObject({ mode: v.picklist(NUMA_MODES), nodes: v.array(v.number()) })),
+      omits_ram_from_dumps: v.optional(v.literal(true)),
     }),
   ),
 });

@@ -89,6 +89,7 @@ export interface HostTuning {
   readonly locks_memory: boolean;
   /** The host's NUMA nodes that hold guest RAM. */
   readonly numa?: { readonly mode: (typeof NUMA_MODES)[number]; readonly nodes: number[] };
+  readonly omits_ram_from_dumps?: true;
 }
 
 export interface ThreadTuning {

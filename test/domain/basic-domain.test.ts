@@ -11,10 +11,18 @@ const rootOf = (xml: string): Element => parseDomain(xml, FILE).root;
 
 test('the VM equals that of the release', () => {
   const released = JSON.parse(fixture('basic/every-element.json')) as { disks: object[] };
-  // That release ignored the error policy, which is no hardware.
+  // That release ignored the error policy and dumpCore, which are no hardware.
   const error_policy = { stop_on_read: true, stop_on_write: true };
   const disks = released.disks.map((disk, at) => (at === 1 ? { ...disk, error_policy } : disk));
-  expect(readDomain(text, FILE)).toEqual({ ...released, disks, cdroms: [], devices: [], options: [] });
+  const host_tuning = expect.objectContaining({ omits_ram_from_dumps: true }) as object;
+  expect(readDomain(text, FILE)).toEqual({
+    ...released,
+    disks,
+    host_tuning,
+    cdroms: [],
+    devices: [],
+    options: [],
+  });
 });
 
 test('the spec has no layout, so QEMU assigns the slots and virtio is legacy', () => {

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { parseCpuList } from '../../src/domain/machine/host-tuning.js';
 import { readDomain } from '../../src/domain/read-domain.js';
 import { disk, FILE, least, noticesOf, withDevices } from './domains.js';
+import { machineOf } from './spec-of.js';
 
 const tuned = (xml: string, vcpu = '<vcpu>3</vcpu>') => least.replace('<vcpu>1</vcpu>', vcpu + xml);
 
@@ -41,6 +42,14 @@ test.for([
   const xml = tuned(`<numatune><memory ${attributes} nodeset='0-2,^1'/></numatune>`);
   expect(readDomain(xml, FILE).host_tuning?.numa).toEqual({ mode, nodes: [0, 2] });
   expect(noticesOf(xml)).toEqual(noticesOf(tuned('<cputune/>')));
+});
+
+test.for([
+  ['off', true],
+  ['on', undefined],
+] as const)("dumpCore='%s' reaches the engine", ([value, omits]) => {
+  const xml = least.replace('<memory', `<memory dumpCore='${value}'`);
+  expect(machineOf(xml).host_tuning?.omits_ram_from_dumps).toBe(omits);
 });
 
 test.for([

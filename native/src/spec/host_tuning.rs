@@ -1,5 +1,5 @@
-//! Host settings from `<cputune>`, `<numatune>` and `<memoryBacking>`. The guest does not see them, so they may differ
-//! between the nodes.
+//! Host settings from `<cputune>`, `<numatune>`, `<memoryBacking>` and `dumpCore`. The guest does not see them, so they may
+//! differ between the nodes.
 
 use serde::Deserialize;
 
@@ -17,6 +17,9 @@ pub struct HostTuning {
     pub locks_memory: bool,
     /// Where guest RAM is allocated.
     pub numa: Option<NumaTuning>,
+    /// Whether core dumps omit guest RAM.
+    #[serde(default)]
+    pub omits_ram_from_dumps: bool,
 }
 
 /// The placement of guest RAM on the host's NUMA nodes.

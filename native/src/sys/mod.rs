@@ -4,6 +4,7 @@ pub mod affinity;
 pub mod block_device;
 pub mod bridge;
 pub mod clock_page;
+pub mod core_dump;
 pub mod descriptor;
 pub mod durable_file;
 pub mod file_lock;

@@ -1,4 +1,4 @@
-//! The guest's use of the host: CPU and NUMA placement, locked memory, RAM across a cold start, and the rate of the sync link.
+//! The guest's use of the host: CPU and NUMA placement, locked memory, core dumps, RAM across a cold start, and the rate of the sync link.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -81,6 +81,38 @@ fn numa_policy_applies_in_both_roles_and_an_absent_node_only_warns() {
             assert_policy();
             assert_eq!(engine.log_count("failed to apply <numatune>"), warnings);
         }
+    });
+}
+
+/// Whether the kernel would dump the mappings of guest RAM in process `pid`. See core(5).
+fn dumps_ram(pid: u32) -> bool {
+    let read = |name| fs::read_to_string(format!("/proc/{pid}/{name}")).expect("read");
+    let maps = read("maps");
+    let ram: Vec<&str> = maps
+        .lines()
+        .filter(|line| line.contains("kemari-ram"))
+        .collect();
+    let is_anonymous_shared = |line: &&str| line.contains("s ") && line.ends_with("(deleted)");
+    assert!(
+        !ram.is_empty() && ram.iter().all(is_anonymous_shared),
+        "{ram:?}"
+    );
+    u32::from_str_radix(read("coredump_filter").trim(), 16).expect("a filter") & 2 != 0
+}
+
+#[test]
+fn core_dumps_omit_guest_ram_only_on_the_node_that_asks_for_it() {
+    in_guest_lab(|lab| {
+        let [first, second] = [(1, false), (2, true)].map(|(node, omits)| {
+            let mut spec = spec(lab, node);
+            spec["machine"]["host_tuning"] =
+                json!({"vcpus": [], "emulator": {}, "locks_memory": false, "omits_ram_from_dumps": omits});
+            Engine::start(&spec)
+        });
+        first.promote("cold", 1).expect("cold");
+        first.wait_state("protected");
+        let dumps = |engine: &Engine| [engine.pid(), engine.qemu_pid()].map(dumps_ram);
+        assert_eq!([dumps(&first), dumps(&second)], [[true; 2], [false; 2]]);
     });
 }
 

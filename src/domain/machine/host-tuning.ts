@@ -1,5 +1,5 @@
-// Reads <cputune>, <vcpu cpuset>, <numatune> and <memoryBacking>. A value that cannot be applied gives a notice and no
-// refusal, because earlier releases ignored these elements.
+// Reads <cputune>, <vcpu cpuset>, <numatune>, <memoryBacking> and dumpCore. A value that cannot be applied gives a notice
+// and no refusal, because earlier releases ignored these elements.
 import type { ElementReader } from '../element-reader.js';
 import { NUMA_MODES, SCHEDULERS, type HostTuning, type ThreadTuning } from '../vm.js';
 
@@ -84,13 +84,16 @@ export function readHostTuning(domain: ElementReader, vcpuCount: number): HostTu
   const [cpu_shares] = all('shares').map(readShares);
   const locks_memory = domain.children('memoryBacking').flatMap((one) => one.children('locked')).length > 0;
   const [numa] = domain.children('numatune').flatMap((one) => one.children('memory').map(readNuma));
+  const omits_ram_from_dumps = domain.children('memory')[0]?.attribute('dumpCore') === 'off';
   const isUsed = [emulator, ...vcpus].some((one) => Object.keys(one).length > 0);
-  if (!isUsed && cpu_shares === undefined && !locks_memory && !numa) return undefined;
+  if (!isUsed && cpu_shares === undefined && !locks_memory && !numa && !omits_ram_from_dumps)
+    return undefined;
   return {
     vcpus,
     emulator,
     ...(cpu_shares !== undefined && { cpu_shares }),
     locks_memory,
     ...(numa && { numa }),
+    ...(omits_ram_from_dumps && { omits_ram_from_dumps }),
   };
 }

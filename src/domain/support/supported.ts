@@ -14,7 +14,11 @@ export const SUPPORTED: readonly SupportedRow[] = [
     xml: '`<name>`, `<uuid>`',
     details: 'Required. The name may differ from the resource name. The guest sees the UUID.',
   },
-  { xml: '`<memory>`', details: '16 MiB to 1 TiB, rounded up to whole MiB.' },
+  {
+    xml: '`<memory>`',
+    details:
+      '16 MiB to 1 TiB, rounded up to whole MiB. For `dumpCore`, see [Host tuning](sizing.md#host-tuning).',
+  },
   {
     xml: '`<vcpu>`',
     details: '1 to 64 online vCPUs. With `current`, up to 255 possible vCPUs. There is no hotplug.',

@@ -71,6 +71,10 @@ pub fn arguments(
     let memory = machine.memory_mib;
     let (suffix, share) = match purpose {
         Purpose::Boot | Purpose::Incoming => ("", "on"),
+        // The core dump filter does not cover a private mapping.
+        Purpose::TestRestore if machine.host_tuning.omits_ram_from_dumps => {
+            ("-trial", "off,dump=off")
+        }
         Purpose::TestRestore => ("-trial", "off"),
     };
     // virsh gets the vCPU times from the thread names. QEMU 11 always sets them, and warns about the option.
@@ -298,6 +302,20 @@ mod tests {
             assert_eq!(ours, list[..list.len() - words.len()]);
             machine.qemu_arguments = words.map(str::to_owned).to_vec();
         }
+    }
+
+    #[test]
+    fn omitting_ram_from_dumps_changes_only_the_arguments_of_a_test_restore() {
+        let mut omitting = machine();
+        omitting.host_tuning.omits_ram_from_dumps = true;
+        // The peer compares these arguments, and may have another setting.
+        assert_eq!(list(&omitting), list(&machine()));
+        let trial = arguments(&omitting, "vm1", Accel::Tcg, FDS, Purpose::TestRestore);
+        assert!(
+            trial
+                .iter()
+                .any(|word| word.to_string_lossy().contains(",share=off,dump=off,"))
+        );
     }
 
     #[test]

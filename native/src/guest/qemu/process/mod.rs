@@ -51,7 +51,8 @@ use crate::guest::qemu::tpm::Tpm;
 use crate::guest::stores;
 use crate::guest::{Start, Vm};
 use crate::interfaces::Interfaces;
-use crate::spec::{Password, Spec, Vnc};
+use crate::spec::{Machine, Password, Spec, Vnc};
+use crate::sys::core_dump;
 use crate::sys::memory::{MemoryFile, SharedMapping};
 use crate::sys::memory_lock::MemoryLock;
 use crate::wake::Wake;
@@ -159,6 +160,7 @@ impl Guest {
         };
         let (accel, kind) = (platform.accel.accel, platform.tracker.kind);
         let machine = &spec.machine;
+        apply_dump_core(machine);
         let ram = SharedMapping::new(&ram_file).map_err(call("mapping guest RAM"))?;
         let tracker = match kind {
             Kind::PageTables | Kind::Userfaultfd | Kind::KvmLog | Kind::LogDirty => None,
@@ -281,6 +283,15 @@ impl Guest {
     pub fn end(&self) {
         // Use the pidfd, because the pid may have been reused.
         let _ = rustix::process::pidfd_send_signal(&self.pidfd, Signal::KILL);
+    }
+}
+
+/// One filter covers the engine's mappings of guest RAM, and those of each QEMU that starts later.
+fn apply_dump_core(machine: &Machine) {
+    if machine.host_tuning.omits_ram_from_dumps
+        && let Err(error) = core_dump::omit_shared_memory()
+    {
+        tracing::warn!(%error, "failed to apply dumpCore='off'; a core dump would contain guest RAM");
     }
 }
 
