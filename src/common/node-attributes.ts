@@ -32,7 +32,7 @@ export const NODE_ATTRIBUTES = {
   },
   /** The reason code of the problem in `protection`. See `reason-code.ts`. */
   cause: { name: 'kemari-cause-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
-  /** The troubles of this host and of its secondary. See `state/hazard-attribute.ts`. */
+  /** The hazards of this host and of its secondary. See `state/hazard-attribute.ts`. */
   hazards: { name: 'kemari-hazards-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
   /** The time and the cause of the last engine or QEMU failure. A probe acknowledges it. */
   last_failure: { name: 'kemari-failure-RESOURCE', write: 'dampened', lifetime: 'node', is_restored: false },

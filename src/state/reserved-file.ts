@@ -18,7 +18,7 @@ export async function writeWithReserve(path: string, content: string, mode: numb
     });
     return;
   }
-  await writeFile(reserve, ' '.repeat(RESERVE_BYTES), { mode, flag: 'wx' }).catch(async (error: unknown) => {
+  await writeFile(reserve, ' '.repeat(RESERVE_BYTES), { mode, flag: 'wx', flush: true }).catch(async (error: unknown) => {
     if (systemCodeOf(error) !== 'EEXIST') await rm(reserve, { force: true }).catch(() => undefined);
   });
 }

@@ -34,9 +34,14 @@ pub struct Delays {
 }
 
 impl Delays {
-    /// Records one delay.
+    /// Records a delay that has ended, or the rest of it.
     pub fn add(&mut self, cause: DelayCause, delay: Duration) {
         self.count += 1;
+        self.add_part(cause, delay);
+    }
+
+    /// Records a part of a delay that continues.
+    pub fn add_part(&mut self, cause: DelayCause, delay: Duration) {
         *match cause {
             DelayCause::Loss => &mut self.loss_us,
             DelayCause::Bandwidth => &mut self.bandwidth_us,

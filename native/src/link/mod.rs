@@ -91,9 +91,6 @@ pub enum LinkError {
     /// The supervisor has confirmed that the peer is down.
     #[error("the peer stopped responding and is confirmed down")]
     Gone,
-    /// The supervisor has given the peer up.
-    #[error("the peer delays the guest's output beyond max_delay")]
-    Slow,
     /// The handshake failed.
     #[error(transparent)]
     Handshake(#[from] HandshakeError),

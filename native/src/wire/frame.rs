@@ -65,7 +65,8 @@ pub enum FrameKind {
     /// Secondary: its session nonce. Later frames must carry the session ID derived from both nonces.
     Challenge = 22,
     /// Either node: shows liveness on an idle link. A secondary that is applying a transaction sets its generation and
-    /// epoch. A primary that wants a heartbeat in reply sets its generation. Otherwise both are 0.
+    /// epoch. A primary that wants a heartbeat in reply sets its generation, and that reply has epoch 1.
+    /// Otherwise both are 0.
     Heartbeat = 23,
     /// Primary: a piece of device state for a test restore. It matches the initial sync pages sent so far.
     TrialState = 24,

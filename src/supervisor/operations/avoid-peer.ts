@@ -41,11 +41,11 @@ export class PeerAvoider {
 
   /** Runs about once a second. Never throws. */
   async tick(delay: Delay | undefined): Promise<void> {
-    const [{ store, stateStore, paths, log }, { local, replica }] = [this.#parts, this.#state];
+    const [{ store, stateStore, paths, log }, { local, replica, network }] = [this.#parts, this.#state];
     const [{ max_delay_ms, host_warning, operations }, engine] = [store.model, local.seen];
     if (!engine || this.#isBusy || operations.length > 0) return;
     const needs_replica =
-      typeof host_warning === 'string' || replica.problem !== undefined || !stateStore.writable;
+      typeof host_warning === 'string' || replica.problem !== undefined || network.problem(engine) !== null || !stateStore.writable;
     const step = decideAvoidance({ max_delay_ms, delay, engine, needs_replica });
     this.#isBusy = true;
     try {

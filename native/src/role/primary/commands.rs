@@ -177,7 +177,8 @@ impl<P: Ports> Primary<P> {
         }
         self.peer.avoid(engine.now());
         self.peer.abandon_dial();
-        self.close_link(engine, Some(&LinkError::Slow));
+        self.close_link(engine, None);
+        self.publish_status(engine);
         reply.ok(OkBody::Empty);
     }
 

@@ -16,7 +16,7 @@ use crate::wire::{ControlKind, FrameKind, Header, TrialResult, Welcome};
 impl<P: Ports> Primary<P> {
     /// Sends heartbeats, enforces the timeouts, and dials if a new link is needed.
     pub(super) fn maintain_link(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
-        (self.peer).prompt_if_due(engine.now(), self.guest.generation(), self.guest.disks());
+        (self.peer).prompt_if_due(engine, self.guest.generation(), self.guest.disks());
         self.peer.advance_probe(engine.now());
         let kept = self.peer.keep_alive(engine, &mut self.output);
         self.settle(engine, kept.map_err(Failure::Link))?;
@@ -166,7 +166,9 @@ impl<P: Ports> Primary<P> {
                 // The former primary forwarded this packet. It is dropped if the guest's queue is full.
                 FrameKind::Input => _ = self.guest.vm.deliver(frame.payload)?,
                 FrameKind::Heartbeat if is_acked => self.peer.record_progress(engine.now()),
-                FrameKind::Heartbeat => {}
+                FrameKind::Heartbeat => {
+                    self.peer.delay.answers |= header.epoch != 0 && header.generation == 0
+                }
                 _ => return Err(unexpected("this side is a primary")),
             }
         }

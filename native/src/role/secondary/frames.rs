@@ -141,7 +141,7 @@ impl<P: Ports> Secondary<P> {
                 }
             }
             // The answer to a prompt lets TCP notice a lost ack.
-            FrameKind::Heartbeat if header.generation != 0 => link.send_heartbeat_now(0, 0),
+            FrameKind::Heartbeat if header.generation != 0 => link.send_heartbeat_now(0, 1),
             FrameKind::Heartbeat => {}
             FrameKind::SyncBegin => {
                 // The primary may have entered solo mode with a new generation since the handshake.

@@ -32,8 +32,8 @@ pub struct Avoidance {
 
 impl Avoidance {
     pub fn begin(&mut self, node: &str, now: Instant) {
-        let relapse = (self.nodes.get(node)).filter(|earlier| now < earlier.next_probe + HOLD_MAX);
-        let hold = relapse.map_or(HOLD_MIN, |earlier| (earlier.hold * 4).min(HOLD_MAX));
+        let recent = (self.nodes.get(node)).filter(|earlier| now < earlier.next_probe + HOLD_MAX);
+        let hold = recent.map_or(HOLD_MIN, |earlier| (earlier.hold * 4).min(HOLD_MAX));
         let avoided = Avoided {
             since: now,
             hold,
@@ -114,12 +114,12 @@ mod tests {
     }
 
     #[test]
-    fn each_relapse_lengthens_the_wait_until_the_node_has_been_well_for_an_hour() {
+    fn each_new_fault_within_an_hour_lengthens_the_wait() {
         let (mut avoidance, mut now) = (Avoidance::default(), Instant::now());
-        let waits = [20, 20, 20, 20, 3700, 0].map(|well_for| {
+        let waits = [20, 20, 20, 20, 3700, 0].map(|healthy_for| {
             let accepted = accepted_at(&mut avoidance, now, |_| true).expect("accepted");
             let wait = (accepted - now).as_secs();
-            now = accepted + Duration::from_secs(well_for);
+            now = accepted + Duration::from_secs(healthy_for);
             wait
         });
         assert_eq!(waits, [24, 69, 249, 969, 3609, 24]);

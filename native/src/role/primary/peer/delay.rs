@@ -17,6 +17,8 @@ const PROMPT_MAX: Duration = Duration::from_millis(20);
 const LATE: Duration = Duration::from_millis(100);
 /// A shorter time on the link may be a delayed TCP acknowledgement.
 const LATE_ON_LINK: Duration = Duration::from_millis(50);
+/// A longer wait is counted before it ends.
+const LONG: Duration = Duration::from_secs(1);
 /// A transaction of this size measures the link's rate.
 const LARGE_BYTES: u64 = 256 << 10;
 /// 100 Mbit/s, until the rate has been measured.
@@ -58,6 +60,10 @@ enum Place {
 struct Wait {
     awaited: Awaited,
     bytes: u64,
+    /// The pages that the secondary applies first.
+    pages: usize,
+    /// The part of the delay that the counters already have.
+    counted: Duration,
     began: Instant,
     sampled: Instant,
     interval: Duration,
@@ -78,7 +84,7 @@ impl Wait {
         self.sampled = now;
     }
 
-    fn locate(&mut self, tcp: TcpInfo, sample: &Sample) -> Place {
+    fn locate(&mut self, tcp: TcpInfo, sample: &Sample, answers: bool) -> Place {
         self.losses.get_or_insert(tcp.losses);
         if !sample.has_backlog {
             (self.end).get_or_insert(tcp.acked_bytes + u64::from(tcp.unacked_bytes));
@@ -88,7 +94,7 @@ impl Wait {
         match self.awaited {
             Awaited::Ack if tcp.is_transmitting && !is_delivered => Place::Link,
             Awaited::Disks if sample.is_writing => Place::LocalDisk,
-            Awaited::Disks if has_answered => Place::PeerDisk,
+            Awaited::Disks if has_answered || !answers => Place::PeerDisk,
             Awaited::Ack | Awaited::Disks => Place::PeerCpu,
         }
     }
@@ -108,12 +114,14 @@ pub struct DelayMeter {
     pages: usize,
     /// The size of the last delayed transaction.
     late_bytes: u64,
+    /// The secondary has answered a prompt on this link. An engine of release 0.4.0 never does.
+    pub answers: bool,
 }
 
 impl DelayMeter {
     /// Forgets the waits on a link that has ended.
     pub fn interrupt(&mut self) {
-        (self.wait, self.queued) = (None, None);
+        (self.wait, self.queued, self.answers) = (None, None, false);
     }
 
     /// Records the rate of an initial sync.
@@ -186,18 +194,19 @@ impl DelayMeter {
         self.wait.as_ref().map(|wait| wait.sampled + wait.interval)
     }
 
-    /// Records the `sample` that precedes a prompt.
-    pub fn prompt(&mut self, now: Instant, sample: &Sample) {
-        let Some(wait) = &mut self.wait else {
-            return;
-        };
+    /// Records the `sample` that precedes a prompt. Returns what a long wait has added to its delay.
+    pub fn prompt(&mut self, now: Instant, sample: &Sample) -> Option<(DelayCause, Duration)> {
+        let wait = self.wait.as_mut()?;
         if let Some(tcp) = sample.tcp {
-            wait.place = wait.locate(tcp, sample);
+            wait.place = wait.locate(tcp, sample, self.answers);
         }
         wait.spend(now);
-        wait.interval = now
-            .saturating_duration_since(wait.began)
-            .clamp(PROMPT_MIN, PROMPT_MAX);
+        let waited = now.saturating_duration_since(wait.began);
+        wait.interval = waited.clamp(PROMPT_MIN, PROMPT_MAX);
+        let (cause, added) =
+            self.judge(self.wait.as_ref().filter(|_| waited >= LONG)?, sample.tcp?)?;
+        self.wait.as_mut()?.counted += added;
+        Some((cause, added))
     }
 
     fn awaits(&self, awaited: Awaited) -> bool {
@@ -208,6 +217,8 @@ impl DelayMeter {
         self.wait = Some(Wait {
             awaited,
             bytes,
+            pages: self.pages,
+            counted: Duration::ZERO,
             began: now,
             sampled: now,
             interval: (2 * self.usual[awaited as usize]).clamp(PROMPT_MIN, PROMPT_MAX),
@@ -230,33 +241,34 @@ impl DelayMeter {
         let usual = &mut self.usual[awaited as usize];
         let waited = now.saturating_duration_since(wait.began);
         *usual = (*usual * 15 + waited.min((*usual * 3 / 2).max(PROMPT_MIN))) / 16;
-        let (losses, tcp) = (wait.losses?, tcp()?);
+        let tcp = wait.losses.and_then(|_| tcp())?;
         wait.spend(now);
-        let delay = self.judge(&wait, tcp, tcp.losses > losses)?;
+        let delay = self.judge(&wait, tcp)?;
         self.late_bytes = wait.bytes;
         Some(delay)
     }
 
-    /// Returns the part of a wait that the size of the checkpoint and the distance do not explain.
-    fn judge(&self, wait: &Wait, tcp: TcpInfo, has_loss: bool) -> Option<(DelayCause, Duration)> {
+    /// Returns the part of a wait that the size of the checkpoint and the distance do not explain, and that is not counted yet.
+    fn judge(&self, wait: &Wait, tcp: TcpInfo) -> Option<(DelayCause, Duration)> {
         let [link, cpu, disk, local] = wait.spent;
         let transfer = self.transfer_time(wait.bytes, tcp.min_rtt);
         // A full queue drops packets too, but it first lengthens the round trip.
-        if has_loss && tcp.rtt < tcp.min_rtt * TOLERANCE + PROMPT_MAX {
-            let delay = (link + cpu).checked_sub(transfer + apply_time(self.pages))?;
-            return Some((DelayCause::Loss, delay));
+        if tcp.losses > wait.losses? && tcp.rtt < tcp.min_rtt * TOLERANCE + PROMPT_MAX {
+            let delay = (link + cpu).checked_sub(transfer + apply_time(wait.pages))?;
+            return Some((DelayCause::Loss, delay.saturating_sub(wait.counted)));
         }
         let excess = [
             (DelayCause::Bandwidth, link.saturating_sub(transfer)),
             (
                 DelayCause::Cpu,
-                cpu.saturating_sub(apply_time(self.pages) + tcp.min_rtt),
+                cpu.saturating_sub(apply_time(wait.pages) + tcp.min_rtt),
             ),
             (DelayCause::Disk, disk.saturating_sub(local * TOLERANCE)),
         ];
         let (cause, _) = excess.into_iter().max_by_key(|(_, time)| *time)?;
-        let delay = excess.iter().map(|(_, time)| time).sum();
-        (delay >= LATE || link >= transfer + LATE_ON_LINK).then_some((cause, delay))
+        let delay: Duration = excess.iter().map(|(_, time)| time).sum();
+        (delay >= LATE || link >= transfer + LATE_ON_LINK)
+            .then_some((cause, delay.saturating_sub(wait.counted)))
     }
 }
 

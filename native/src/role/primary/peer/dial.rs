@@ -126,7 +126,8 @@ impl<P: Ports> Peer<P> {
     /// Starts to use a new connection. The previous link must be closed.
     pub fn connect(&mut self, engine: &Engine<P>, accepted: Accepted<P>) -> Welcome {
         let welcome = accepted.welcome;
-        if engine.link_revisions.established.get() != accepted.revision {
+        let has_new_settings = engine.link_revisions.established.get() != accepted.revision;
+        if has_new_settings {
             (engine.shared_status).update(Status::clear_error);
         }
         engine.note_established(accepted.revision);
@@ -138,7 +139,9 @@ impl<P: Ports> Peer<P> {
         self.link = Some(accepted.link.with_protocol(welcome.protocol));
         self.ack_timeout = AckTimeout::default();
         self.avoidance.end(Some(&welcome.node));
-        if std::mem::replace(&mut self.measured, welcome.node.clone()) != welcome.node {
+        if std::mem::replace(&mut self.measured, welcome.node.clone()) != welcome.node
+            || has_new_settings
+        {
             self.delay = DelayMeter::default();
         }
         engine.publish_peer(true, Some(&welcome.node), Some(welcome.engine_id));

@@ -105,7 +105,8 @@ impl<P: Ports> Peer<P> {
     }
 
     /// Sends a prompt if the secondary is late. See `delay.rs`.
-    pub fn prompt_if_due(&mut self, now: Instant, generation: u64, disks: &impl Storage) {
+    pub fn prompt_if_due(&mut self, engine: &mut Engine<P>, generation: u64, disks: &impl Storage) {
+        let now = engine.now();
         let is_due = self.delay.due().is_some_and(|due| now >= due);
         let Some(link) = self.sender().filter(|_| is_due) else {
             return;
@@ -117,7 +118,9 @@ impl<P: Ports> Peer<P> {
             is_writing: !disks.is_settled(),
         };
         link.send_heartbeat_now(generation, 0);
-        self.delay.prompt(now, &sample);
+        if let Some((cause, delay)) = self.delay.prompt(now, &sample) {
+            engine.statistics.delays.add_part(cause, delay);
+        }
     }
 
     /// Enforces the timeouts, and sends a heartbeat if one is due.

@@ -55,6 +55,8 @@ fn wait(
     meter.note_pages(pages);
     meter.sent(bytes, began);
     prompt(&mut meter, began, time, |at| over(see(at)));
+    // The ack replaces the page count before the wait is judged.
+    meter.note_pages(0);
     let delay = meter.acked(false, began + time, || Some(see(time)));
     delay.map(|(cause, delay)| (cause, delay.as_millis() / 100))
 }
@@ -141,8 +143,9 @@ fn stall_of_the_primary_is_no_delay() {
 
 #[test]
 fn disk_is_blamed_only_if_the_secondary_answers_and_the_local_disk_is_faster() {
-    let stored = |local: Duration, answers: bool| {
+    let stored = |local: Duration, answers: bool, is_current: bool| {
         let (mut meter, began) = (DelayMeter::default(), Instant::now());
+        meter.answers = is_current;
         meter.sent(8000, began);
         meter.acked(true, began, || None);
         prompt(&mut meter, began, ms(400), |at| Sample {
@@ -154,7 +157,24 @@ fn disk_is_blamed_only_if_the_secondary_answers_and_the_local_disk_is_faster() {
             .stored(began + ms(400), || Some(DELIVERED))
             .map(|(cause, _)| cause)
     };
-    assert_eq!(stored(ms(2), true), Some(DelayCause::Disk));
-    assert_eq!(stored(ms(2), false), Some(DelayCause::Cpu));
-    assert_eq!(stored(ms(200), true), None);
+    assert_eq!(stored(ms(2), true, true), Some(DelayCause::Disk));
+    assert_eq!(stored(ms(2), false, true), Some(DelayCause::Cpu));
+    assert_eq!(stored(ms(200), true, true), None);
+    assert_eq!(stored(ms(200), false, false), None);
+}
+
+#[test]
+fn long_wait_is_counted_once_and_before_it_ends() {
+    let (mut meter, began) = (DelayMeter::default(), Instant::now());
+    meter.sent(0, began);
+    meter.acked(true, began, || None);
+    let (mut counted, end) = (Duration::ZERO, began + ms(9000));
+    while let Some(due) = meter.due().filter(|due| *due < end) {
+        counted += meter
+            .prompt(due, &over(DELIVERED))
+            .map_or(Duration::ZERO, |(_, time)| time);
+    }
+    assert!(counted > ms(8900));
+    let (_, rest) = meter.stored(end, || Some(DELIVERED)).expect("a delay");
+    assert_eq!(counted + rest, ms(9000));
 }
