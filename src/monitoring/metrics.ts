@@ -102,7 +102,13 @@ export async function formatMetrics({ cluster, vms }: Overview): Promise<string>
     'vm',
     'reason',
   );
-  const hazard = gauge('vm_host_hazard', '1 for each hazard that a node of the VM reports', 'vm', 'cause', 'node');
+  const hazard = gauge(
+    'vm_host_hazard',
+    '1 for each hazard that a node of the VM reports',
+    'vm',
+    'cause',
+    'node',
+  );
   const delay = gauge(
     'vm_reply_delay_seconds',
     'Mean delay that a slow secondary or link adds',

@@ -18,9 +18,11 @@ export async function writeWithReserve(path: string, content: string, mode: numb
     });
     return;
   }
-  await writeFile(reserve, ' '.repeat(RESERVE_BYTES), { mode, flag: 'wx', flush: true }).catch(async (error: unknown) => {
-    if (systemCodeOf(error) !== 'EEXIST') await rm(reserve, { force: true }).catch(() => undefined);
-  });
+  await writeFile(reserve, ' '.repeat(RESERVE_BYTES), { mode, flag: 'wx', flush: true }).catch(
+    async (error: unknown) => {
+      if (systemCodeOf(error) !== 'EEXIST') await rm(reserve, { force: true }).catch(() => undefined);
+    },
+  );
 }
 
 /** Overwrites the reserve and renames it into place. The replaced file becomes the next reserve. */

@@ -23,7 +23,7 @@ export async function starveEngine(host: Place): Promise<Cure> {
 
 /** Classic BPF, from linux/filter.h: loads SKF_AD_RANDOM, and returns TC_ACT_SHOT below the threshold. */
 const dropRandomly = (percent: number) =>
-  `4,32 0 0 ${0xfffff000 + 56},53 1 0 ${Math.round((percent / 100) * 2 ** 32)},6 0 0 2,6 0 0 ${0xffff_ffff}`;
+  `4,32 0 0 ${0xfffff000 + 56},53 1 0 ${Math.round((percent / 100) * 2 ** 32)},6 0 0 2,6 0 0 4294967295`;
 
 /** Makes each packet cross `device` by itself, as on a wire. A veth pair otherwise carries up to 64 KiB at once. */
 export function segmentPackets(host: Place, device: string, isOn = true): Promise<string> {

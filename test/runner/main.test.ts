@@ -29,7 +29,7 @@ const FILES = {
   'test/scenarios/ceph/ceph.test.ts': '',
   'test/scenarios/faults/crash.test.ts': '',
   'test/scenarios/faults/hangs.test.ts': '',
-  'test/scenarios/upgrade/packages.test.ts': '',
+  'test/scenarios/upgrade/last-release.test.ts': '',
   'test/runner/durations.json': '{"xen": {"duration_s": 61, "commit": "abc1234"}}',
   'bin/npm': tool('echo "== eslint"; echo "lint passed"'),
   'bin/cargo': tool(`case $* in
@@ -155,8 +155,9 @@ test('the gate runs npm test, the core tests and its long suites, and stores the
   const { calls } = await run(['run', 'test-long', '--gate']);
   expect(calls).toContain('lint -- --skip clippy-fuzz\n');
   expect(calls).toContain('--exact power_off::c\n');
-  expect(calls).toContain('.json test/scenarios/faults/crash.test.ts\n');
-  expect(calls).toContain('.json test/scenarios/upgrade/packages.test.ts\n');
+  expect(calls).toContain(
+    '.json test/scenarios/faults/crash.test.ts test/scenarios/upgrade/last-release.test.ts\n',
+  );
   expect(calls).not.toContain('ceph');
   const { stdout } = await run(['status', 'test-long', '--gate', '--status']);
   expect(stdout.match(/^[a-z]+(?= {2})/gm)).toEqual(GATE);

@@ -63,11 +63,18 @@ function lastError({ last_error, last_error_cause }: ConditionEvidence['engine']
   return last_error === null ? undefined : { reason: last_error, cause: last_error_cause };
 }
 
-function avoidance({ state, avoided_peers = [], last_error }: ConditionEvidence['engine']): Problem | undefined {
+function avoidance({
+  state,
+  avoided_peers = [],
+  last_error,
+}: ConditionEvidence['engine']): Problem | undefined {
   const [node] = avoided_peers;
   if (state !== 'solo' || node === undefined) return undefined;
   const reason = `${node} has delayed the replies beyond max_delay, and gets a replica again when it has recovered`;
-  return { reason: last_error === null ? reason : `${reason}; also, ${last_error}`, cause: { code: 'peer-avoided', node } };
+  return {
+    reason: last_error === null ? reason : `${reason}; also, ${last_error}`,
+    cause: { code: 'peer-avoided', node },
+  };
 }
 
 function diskProblem(engine: ConditionEvidence['engine']): Problem | string | undefined {

@@ -45,7 +45,10 @@ export class PeerAvoider {
     const [{ max_delay_ms, host_warning, operations }, engine] = [store.model, local.seen];
     if (!engine || this.#isBusy || operations.length > 0) return;
     const needs_replica =
-      typeof host_warning === 'string' || replica.problem !== undefined || network.problem(engine) !== null || !stateStore.writable;
+      typeof host_warning === 'string' ||
+      replica.problem !== undefined ||
+      network.problem(engine) !== null ||
+      !stateStore.writable;
     const step = decideAvoidance({ max_delay_ms, delay, engine, needs_replica });
     this.#isBusy = true;
     try {

@@ -167,7 +167,7 @@ impl<P: Ports> Primary<P> {
                 FrameKind::Input => _ = self.guest.vm.deliver(frame.payload)?,
                 FrameKind::Heartbeat if is_acked => self.peer.record_progress(engine.now()),
                 FrameKind::Heartbeat => {
-                    self.peer.delay.answers |= header.epoch != 0 && header.generation == 0
+                    self.peer.delay.answers |= header.epoch != 0 && header.generation == 0;
                 }
                 _ => return Err(unexpected("this side is a primary")),
             }
