@@ -22,7 +22,7 @@ test('the state round-trips and leaves no temporary file', async () => {
   const paths = await emptyFolder();
   await new DurableStore(paths).write(state);
   expect(await new DurableStore(paths).load()).toMatchObject({ generation: 3, owner: 'n1', sync: 'solo' });
-  expect(await readdir(paths.state_dir)).toEqual(['state.json']);
+  expect(await readdir(paths.state_dir)).toEqual(['state.json', 'state.json.reserve']);
 });
 
 test('disk data without state stays unknown until the disks are wiped', async () => {
