@@ -70,6 +70,7 @@ impl Scenario {
         self.world.trace(|| "all faults are repaired".to_owned());
         self.world.network.borrow_mut().heal();
         self.world.fault_free.set(true);
+        self.cluster.accept_peers();
         self.tampering = None;
         for _ in 0..ROUNDS_MAX {
             self.round();

@@ -94,6 +94,13 @@ impl Cluster {
         engine.order(self.commands, command);
     }
 
+    /// Ends every avoidance. The simulated hosts stall too often to pass a series of probes.
+    pub(in crate::simulation) fn accept_peers(&mut self) {
+        if let Some(owner) = self.owner {
+            self.order(owner, Command::AcceptPeers {});
+        }
+    }
+
     fn maybe_recover(&mut self) {
         if !self.world.one_in(3) {
             self.recover();
