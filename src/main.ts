@@ -17,7 +17,6 @@ async function main(argv: readonly string[]): Promise<number> {
       return await reportErrors(async () =>
         (await import('./actions/monitor/index.js')).monitor(process.env, {
           monitorFallback: async (...known) => await (await program()).monitorFallback(...known),
-          isStartDeferred: async (env) => await (await program()).isStartDeferred(env),
           spawnRestart: async (env) => {
             await (await program()).spawnRestart(env);
           },

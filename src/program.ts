@@ -41,7 +41,6 @@ export const program: Program = {
   loadFailoverActions: () => Promise.all([import('./actions/start.js'), import('./actions/promote.js')]),
   monitorFallback: (env, why) =>
     reportErrors(async () => (await import('./actions/monitor/fallback.js')).monitorFallback(env, why)),
-  isStartDeferred: async (env) => (await import('./actions/deferred-start.js')).isStartDeferred(env),
   spawnRestart: async (env) => (await import('./actions/restart-instance.js')).spawnRestart(env),
   monitorDeep: (env) =>
     reportErrors(async () => (await import('./actions/monitor/deep.js')).monitorDeep(env)),

@@ -6,14 +6,9 @@ import { existsSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { monotonic } from '../common/clock.js';
 import { AgentError } from '../common/error.js';
-import type { Environment, ResourcePaths } from '../common/paths.js';
+import type { ResourcePaths } from '../common/paths.js';
 import { awaitExit, killAndWait } from '../common/process-identity.js';
 import { findBackground } from './background-record.js';
-import { contextOf } from './context.js';
-
-export async function isStartDeferred(env: Environment): Promise<boolean> {
-  return (await findBackground(contextOf(env).paths.deferred_start)).length > 0;
-}
 
 /** @throws AgentError timeout: the deferred start is still in progress at the deadline */
 export async function awaitDeferredStart(paths: ResourcePaths, deadline: number): Promise<void> {

@@ -13,7 +13,7 @@ import { writeExitReason } from '../../pacemaker/exit-reason.js';
 import { isStaleMonitor } from '../../pacemaker/stale-monitor.js';
 import { toAgentError, type AgentError } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
-import type { Environment } from '../../common/paths.js';
+import type { Environment, ResourcePaths } from '../../common/paths.js';
 import { askSupervisor } from '../../supervisor/client/client.js';
 import { readStatus } from '../../supervisor/client/read-status.js';
 import { pathsIfStartable, wasStarted } from '../context.js';
@@ -27,8 +27,6 @@ export interface MonitorHandlers {
   monitorFallback(env: Environment, why: NoAnswer): Promise<number>;
   /** The run directory does not exist. */
   monitorUnstarted(env: Environment): Promise<number>;
-  /** Whether a deferred start is in progress. */
-  isStartDeferred(env: Environment): Promise<boolean>;
   /** The instance must restart before it can get a replica. */
   spawnRestart(env: Environment): Promise<void>;
   /** OCF_CHECK_LEVEL is 10 or higher. */
@@ -55,7 +53,7 @@ const PROBE = { command: 'status', probe: true } as const;
 /** Runs every few seconds, so it imports few modules and sends a single request. */
 export async function monitor(env: Environment, handlers: MonitorHandlers): Promise<number> {
   const paths = pathsIfStartable(env);
-  if (paths && existsSync(paths.deferred_start) && (await handlers.isStartDeferred(env))) return exitCode.ok;
+  if (paths && (await isStartDeferred(paths))) return exitCode.ok;
   if (!paths || !wasStarted(paths)) return await handlers.monitorUnstarted(env);
   if (checkLevel(env) >= QEMU_LEVEL) return await handlers.monitorDeep(env);
   if (isRecurring(env)) recordParameters(paths.run_dir, env);
@@ -70,6 +68,12 @@ export async function monitor(env: Environment, handlers: MonitorHandlers): Prom
   }
   if (status.details.restart_due === true && isRecurring(env)) await handlers.spawnRestart(env);
   return reportMonitorResult(status.monitor, env);
+}
+
+/** This monitor runs beside the promotion of a failover, so it does not load the full program. */
+async function isStartDeferred({ deferred_start }: ResourcePaths): Promise<boolean> {
+  if (!existsSync(deferred_start)) return false;
+  return (await (await import('../background-record.js')).findBackground(deferred_start)).length > 0;
 }
 
 /**
