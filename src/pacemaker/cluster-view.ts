@@ -54,6 +54,8 @@ export interface ClusterView {
   readonly nodes: ReadonlyMap<string, NodeView>;
   /** The last fencing time of each node, in Unix milliseconds. Absent if the fencer was not queried. */
   readonly fencings?: ReadonlyMap<string, number>;
+  /** The same without the records that a wrong clock has dated in the future. Such a record would hide every later fencing. */
+  readonly past_fencings?: ReadonlyMap<string, number>;
 }
 
 /** Reads the CIB of Pacemaker 2.1 and 3.0, or its excerpt. `cib-excerpt.ts` must select all that this reads. Pure. */
@@ -161,13 +163,18 @@ function membershipOf(state: Element): Membership {
 }
 
 /** Marks offline nodes as fenced if the fencing history confirms it. Pure. */
-export function confirmFenced(view: ClusterView, fenced: ReadonlyMap<string, number>): ClusterView {
+export function confirmFenced(
+  view: ClusterView,
+  fenced: ReadonlyMap<string, number>,
+  past = fenced,
+): ClusterView {
   const confirm = (name: string, node: NodeView): NodeView =>
     node.membership === 'unconfirmed' && fenced.has(name) ? { ...node, membership: 'fenced' } : node;
   return {
     ...view,
     nodes: new Map([...view.nodes].map(([name, node]) => [name, confirm(name, node)])),
     fencings: fenced,
+    past_fencings: past,
   };
 }
 
@@ -198,7 +205,7 @@ export function markRecentlyFenced(
     const node = view.nodes.get(name);
     return node === undefined || (had_guest && node.role === 'unknown' && view.constraint?.owner !== name);
   };
-  const fenced = [...(view.fencings ?? [])].filter(
+  const fenced = [...(view.past_fencings ?? [])].filter(
     ([name, at_ms]) => at_ms > now_ms - silence_ms && at_ms <= now_ms && isUnconfirmed(name),
   );
   const node: NodeView = { membership: 'fenced', maintenance: false, role: 'unknown' };

@@ -1,6 +1,7 @@
 // Queries that need an answer from another node. `cibadmin --node` is deprecated since Pacemaker 3.0.2, so each query
 // has a second form for versions without that option.
 import { setTimeout as sleep } from 'node:timers/promises';
+import { wallClock } from '../common/clock.js';
 import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { excerptOptions, nestExcerpt } from './cib-excerpt.js';
@@ -37,8 +38,9 @@ export async function clusterView(
     [...view.nodes.values()].some(({ membership }) => membership === 'unconfirmed') ||
     peers.some((peer) => (view.nodes.get(peer)?.role ?? 'unknown') === 'unknown');
   if (!isInDoubt) return view;
-  const history = timeouts.fencer.run(local, fencingHistory);
-  return confirmFenced(view, await history.then(fencedNodes, () => new Map<string, never>()));
+  const history = await timeouts.fencer.run(local, fencingHistory).catch(() => undefined);
+  if (!history) return confirmFenced(view, new Map());
+  return confirmFenced(view, fencedNodes(history), fencedNodes(history, wallClock()));
 }
 
 /**

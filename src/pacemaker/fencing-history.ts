@@ -40,14 +40,18 @@ export function lastFencings(history: Element): ReadonlyMap<string, FencingRecor
   return last;
 }
 
-/** The last successful or manually confirmed fencing of each node, in Unix milliseconds (0 if unknown). Pure. */
-export function fencedNodes(history: Element): ReadonlyMap<string, number> {
+/**
+ * The last successful or manually confirmed fencing of each node, in Unix milliseconds (0 if unknown). Pure.
+ * @param until_ms later records are ignored
+ */
+export function fencedNodes(history: Element, until_ms = Infinity): ReadonlyMap<string, number> {
   const fenced = new Map<string, number>();
   for (const { attributes } of descendants(history, 'fence_event')) {
     const target = attributes.get('target');
     const isDone = attributes.get('status') === 'success' && attributes.get('action') !== 'on';
     if (target === undefined || !isDone) continue;
     const at_ms = Date.parse(attributes.get('completed') ?? '');
+    if (at_ms > until_ms) continue;
     fenced.set(target, Math.max(fenced.get(target) ?? 0, Number.isNaN(at_ms) ? 0 : at_ms));
   }
   return fenced;

@@ -1,6 +1,8 @@
 import { expect, test } from 'vitest';
 import { parseCib } from '../../src/pacemaker/cib.js';
+import { confirmFenced, markRecentlyFenced } from '../../src/pacemaker/cluster-view.js';
 import { fencedNodes, lastFencings } from '../../src/pacemaker/fencing-history.js';
+import { cluster, online } from '../fencing/evidence.js';
 
 const event = (target: string, status: string, completed?: string, more = '') =>
   `<fence_event target="${target}" action="reboot" client="pacemaker-controld.7" origin="n1" status="${status}" ${completed === undefined ? '' : `completed="${completed}"`} ${more}/>`;
@@ -57,4 +59,13 @@ test('a successful fencing is kept after a later failure', () => {
   expect(listed(event('n1', 'pending'), event('n3', 'failed', '2026-12-18 21:00:00Z'), on)).toEqual(
     new Map(),
   );
+});
+
+test('a record that a wrong clock has dated in the future does not hide the fencing of a rejoined node', () => {
+  const events = ['20:00:00Z', '21:00:00Z'].map((time) => event('n2', 'success', `2026-12-18 ${time}`));
+  const history = parseCib(`<pacemaker-result><list>${events.join('')}</list></pacemaker-result>`);
+  const now_ms = Date.UTC(2026, 11, 18, 20, 0, 5);
+  const rejoined = cluster({}, { ...online, role: 'unknown' });
+  const view = confirmFenced(rejoined, fencedNodes(history), fencedNodes(history, now_ms));
+  expect(markRecentlyFenced(view, now_ms, 7000, true).nodes.get('n2')?.membership).toBe('fenced');
 });
