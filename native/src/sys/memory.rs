@@ -12,6 +12,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use rustix::fs::{FallocateFlags, MemfdFlags};
 use rustix::mm::{MapFlags, ProtFlags};
 
+use crate::limits::PAGE_BYTES;
+
+/// The least size of a bulk copy, for which one more system call costs nothing.
+const BULK_BYTES: usize = 1 << 20;
+/// The piece of a range that is checked for zeros. It stays in the CPU's cache.
+static ZEROS: [u8; 16 * PAGE_BYTES] = [0; 16 * PAGE_BYTES];
+
 /// An anonymous file in memory.
 #[derive(Debug)]
 pub struct MemoryFile {
@@ -137,6 +144,11 @@ impl SharedMapping {
     /// If the range lies outside the mapping.
     pub fn copy_out(&self, offset: usize, into: &mut [u8]) {
         self.check(offset, into.len());
+        // A fault on an untouched page clears it first, which costs ten times as much as pread(2).
+        if into.len() >= BULK_BYTES && !self.is_resident(offset) && self.read_through(offset, into)
+        {
+            return;
+        }
         // SAFETY: in bounds (checked), the destination is ours alone; a concurrent guest write can only tear the
         // content, and such a page is dirty again and copied again.
         unsafe {
@@ -150,6 +162,21 @@ impl SharedMapping {
         // copy.
         // SAFETY: the block contains no instructions and acts only as a compiler barrier.
         unsafe { asm!("", options(nostack, preserves_flags)) };
+    }
+
+    /// False for a page that has never been touched, and for one that is swapped out.
+    fn is_resident(&self, offset: usize) -> bool {
+        let (page, mut state) = (offset / PAGE_BYTES * PAGE_BYTES, 0);
+        // SAFETY: the caller has checked the offset, and the kernel writes one byte for the one page.
+        let result =
+            unsafe { libc::mincore(self.start.as_ptr().add(page).cast(), 1, &raw mut state) };
+        result != 0 || state & 1 == 1
+    }
+
+    /// Copies with pread(2), which leaves untouched pages as they are. Returns false unless it has filled `into`.
+    fn read_through(&self, offset: usize, into: &mut [u8]) -> bool {
+        let bytes = into.len();
+        rustix::io::pread(&self.file, into, offset as u64) == Ok(bytes)
     }
 
     /// Copies `from` to `offset`.
@@ -195,6 +222,22 @@ impl SharedMapping {
         // SAFETY: in bounds (checked).
         unsafe {
             std::ptr::write_bytes(self.start.as_ptr().add(offset), 0, bytes);
+        }
+    }
+
+    /// Like [`SharedMapping::zero`], but writes only the pieces that are not zero yet. Untouched pages stay untouched.
+    ///
+    /// # Panics
+    /// If the range lies outside the mapping.
+    pub fn zero_through(&mut self, offset: usize, bytes: usize) {
+        self.check(offset, bytes);
+        let mut found = vec![0; bytes.min(ZEROS.len())];
+        for from in (offset..offset + bytes).step_by(ZEROS.len()) {
+            let zeros = &ZEROS[..ZEROS.len().min(offset + bytes - from)];
+            let found = &mut found[..zeros.len()];
+            if !self.read_through(from, found) || found != zeros {
+                self.write_through(from, zeros);
+            }
         }
     }
 
@@ -366,6 +409,24 @@ mod tests {
         let mut read = [0; 4097];
         other.copy_out(4095, &mut read);
         assert_eq!((read[0], &read[1..]), (0, &page[..]));
+    }
+
+    #[test]
+    fn bulk_reads_and_zeroing_leave_untouched_pages_untouched() {
+        let file = MemoryFile::create("test", 8 * BULK_BYTES).expect("memfd");
+        file.reserve().expect("reserve");
+        let mut mapping = SharedMapping::new(&file).expect("map");
+        // The first page of the copy lies in another huge page than the data.
+        let (start, data) = (4 * BULK_BYTES - PAGE_BYTES, 4 * BULK_BYTES + 9);
+        mapping.copy_in(data, b"abc");
+        let mut read = vec![1; BULK_BYTES];
+        mapping.copy_out(start, &mut read);
+        assert_eq!(&read[data - start..][..3], b"abc");
+        assert_eq!(read.iter().filter(|&&byte| byte != 0).count(), 3);
+        mapping.zero_through(0, data + 2);
+        mapping.copy_out(data, &mut read[..3]);
+        assert_eq!(&read[..3], b"\0\0c");
+        assert!(!mapping.is_resident(start) && mapping.is_resident(data));
     }
 
     #[test]

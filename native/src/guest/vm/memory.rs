@@ -29,6 +29,11 @@ pub trait Ram {
 
     /// Zeroes `bytes` bytes at `offset`.
     fn zero(&mut self, offset: usize, bytes: usize);
+
+    /// Like [`Ram::zero`], for a large range that is probably zero already.
+    fn zero_through(&mut self, offset: usize, bytes: usize) {
+        self.zero(offset, bytes);
+    }
 }
 
 impl Ram for SharedMapping {
@@ -50,6 +55,10 @@ impl Ram for SharedMapping {
 
     fn zero(&mut self, offset: usize, bytes: usize) {
         Self::zero(self, offset, bytes);
+    }
+
+    fn zero_through(&mut self, offset: usize, bytes: usize) {
+        Self::zero_through(self, offset, bytes);
     }
 }
 
