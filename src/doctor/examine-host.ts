@@ -78,7 +78,12 @@ export function examineHost(host: HostEvidence): readonly Finding[] {
     ...about('bridges', [...examineBridges(host), ...examinePorts(host)]),
     ...about('sync key', examineKeys(host)),
     ...about('sync address', (host.missing_addresses ?? []).map(examineMissingAddress)),
-    ...host.links.map((link) => ({ about: `sync link to ${link.peer}`, ...examineLink(link) })),
+    ...host.links.flatMap((link) =>
+      [examineLink(link), ...examinePaths(link)].map((one) => ({
+        about: `sync link to ${link.peer}`,
+        ...one,
+      })),
+    ),
     ...(host.rdma ?? []).flatMap(({ id, reason }) => about(`RDMA of ${id}`, [examineRdma(reason)])),
     ...host.vms.flatMap((vm) => about(`domain of ${vm.id}`, examineDomain(vm))),
     ...host.vms.flatMap((vm) => about(`TPM of ${vm.id}`, examineTpm(vm))),
@@ -187,6 +192,12 @@ function examineLink({
       'use a direct link between the nodes',
     );
   return good(says);
+}
+
+function examinePaths({ only_interface }: LinkMeasurement): Result[] {
+  if (only_interface === undefined) return [];
+  const says = `${only_interface} has no second path: if its cable fails, the guests run unprotected`;
+  return [note(says, 'bond two interfaces (see "A second path" in docs/networking.md)')];
 }
 
 function examineDomain({ config_error, file_error, is_unbootable, reports_panic }: HostVm): Result[] {

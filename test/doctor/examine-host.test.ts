@@ -61,6 +61,7 @@ test.each<[Partial<HostEvidence>, string, string]>([
   [{ keys: new Map([['/k', 'the sync key /k does not exist']]) }, 'sync key on n1', 'bad'],
   [{ links: [{ ...link, mtu: undefined }] }, 'sync link to n2', 'bad'],
   [{ links: [{ ...link, carries_mtu: false }] }, 'sync link to n2', 'weak'],
+  [{ links: [{ ...link, only_interface: 'eth2' }] }, 'sync link to n2', 'good note'],
   [{ links: [{ ...link, round_trip_ms: 8 }] }, 'sync link to n2', 'good note'],
   [{ links: [{ ...link, round_trip_ms: undefined, carries_mtu: false }] }, 'sync link to n2', 'good note'],
   [{ rdma: [{ id: 'vm1', reason: 'no device' }] }, 'RDMA of vm1 on n1', 'good note'],
