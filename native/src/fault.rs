@@ -18,6 +18,18 @@ pub(crate) enum Fault {
     StaleBase,
     /// Do not resend the pages of a failed checkpoint.
     DropPendingPages,
+    /// Forget the pending pages at the start of a resync. A base that is ahead of the last ack may also need them.
+    DropPendingAtResync,
+    /// Resync to an engine that offers no base, for example because its QEMU has restarted.
+    AssumeBase,
+    /// Resync to a base that has a different history than the remembered one.
+    AnyBase,
+    /// Keep the base on both sides after a resync has begun.
+    ReuseBase,
+    /// Resync after dirty tracking has failed.
+    BaseWithoutTracking,
+    /// Select a spare node after one failed attempt to reach the holder of the base.
+    DialSpareAtOnce,
     /// Release the output of both epochs in flight at the first ack.
     ReleaseBothEpochs,
     /// Resend only the pages of the later of two failed checkpoints.

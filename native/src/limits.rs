@@ -269,6 +269,8 @@ pub const PEER_QUIET: Duration = Duration::from_millis(600);
 pub const APPLY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Pause between two attempts to reach the peer.
 pub const REDIAL_PAUSE: Duration = Duration::from_millis(250);
+/// How long a solo primary dials only the node that holds its base. A spare node needs a full copy of RAM and disks.
+pub const BASE_HOLDER_WAIT: Duration = Duration::from_secs(3);
 /// Pause between two attempts to replace an established link after its settings have changed.
 pub const RELINK_PAUSE: Duration = Duration::from_secs(1);
 /// Output buffer fill level at which the guest is paused. The remaining space must fit the packets that QEMU has queued.

@@ -23,6 +23,7 @@ const fn with_all_guards(tampers: bool) -> Protocol {
     Protocol {
         missing: None,
         tampers,
+        resyncs: false,
     }
 }
 
@@ -47,7 +48,14 @@ fn assert_needed_for(guard: Guard, property: &'static str) {
 
 fn assert_needed(guard: Guard, property: &'static str, tampers: bool) {
     let missing = Some(guard);
-    assert_violated(guard, Protocol { missing, tampers }, property);
+    assert_violated(
+        guard,
+        Protocol {
+            missing,
+            ..with_all_guards(tampers)
+        },
+        property,
+    );
 }
 
 #[test]
@@ -98,4 +106,28 @@ fn first_of_two_acks_must_release_only_its_epoch() {
 #[test]
 fn pages_of_an_overlapped_checkpoint_must_be_resent() {
     assert_needed_for(Guard::ResendOverlappedPages, NO_PAGE_LOST);
+}
+
+const fn with_resync(missing: Option<Guard>) -> Protocol {
+    Protocol {
+        missing,
+        tampers: false,
+        resyncs: true,
+    }
+}
+
+#[test]
+fn a_resync_keeps_the_invariants() {
+    search(with_resync(None), None).assert_properties();
+}
+
+#[test]
+fn a_resync_needs_each_of_its_guards() {
+    for guard in [
+        Guard::BaseIsOffered,
+        Guard::SyncConsumesBase,
+        Guard::TrackerHasNotFailed,
+    ] {
+        assert_violated(guard, with_resync(Some(guard)), ATOMIC_CHECKPOINT);
+    }
 }

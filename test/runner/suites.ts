@@ -113,7 +113,12 @@ export const CORE_SUITE: Suite = {
   vitest: [],
   repeats: [
     ...modules('fencing_confirmation', 'torn_transactions', 'power_off'),
-    ...['trackers::replica_ram_matches', 'disks::shared_disk_keeps', 'disks::unacknowledged_writes'],
+    ...[
+      'trackers::replica_ram_matches',
+      'resync::only_changed',
+      'disks::shared_disk_keeps',
+      'disks::unacknowledged_writes',
+    ],
     `${scenarios('faults')}crash.test.ts`,
     `${scenarios('packages')}system-packages.test.ts`,
     `${scenarios('upgrade')}last-release.test.ts`,

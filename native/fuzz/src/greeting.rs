@@ -70,6 +70,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
             epoch: 2,
             primary_engine_id: Uuid::nil(),
         }),
+        base: None,
         kernel: None,
     };
     let refuse = Refuse {

@@ -14,7 +14,7 @@ use crate::limits::{APPLY_TURN_PAGES, MIRRORED_INPUTS_MAX_BYTES, PAGE_BYTES};
 use crate::output_buffer::PacketLog;
 use crate::wire::{
     Committed, CompleteTransaction, Content, DeviceState, Header, PageRuns, PagesError,
-    device_state_hash, page_hash,
+    ReplicaHeld, device_state_hash, page_hash,
 };
 
 /// Completeness of the replica.
@@ -73,10 +73,9 @@ pub struct Replica {
     pub inputs: [PacketLog; 2],
     /// Bytes of RAM received in the initial sync.
     pub sync_bytes: u64,
+    /// The outdated replica whose RAM is still intact. It can never resume, but it shortens the next initial sync.
+    pub base: Option<ReplicaHeld>,
 }
-
-/// Written in place of pages that are zero.
-static ZEROS: [u8; 64 * PAGE_BYTES] = [0; 64 * PAGE_BYTES];
 
 impl Replica {
     /// Whether the guest can resume from this replica.
@@ -91,20 +90,32 @@ impl Replica {
             && offer.epoch == self.epoch
     }
 
-    /// Empties the replica but keeps its generation number.
+    /// The checkpoint that RAM holds, if there is one.
+    pub fn held(&self) -> Option<ReplicaHeld> {
+        let own = self.is_complete().then_some(ReplicaHeld {
+            generation: self.generation,
+            epoch: self.epoch,
+            primary_engine_id: self.primary_engine_id,
+        });
+        own.or(self.base)
+    }
+
+    /// Empties the replica but keeps its generation number. An empty replica keeps its base.
     pub fn discard(&mut self) {
         *self = Self {
             generation: self.generation,
+            base: self.base,
             ..Self::default()
         };
     }
 
-    /// Resets the replica for an initial sync.
+    /// Resets the replica for an initial sync. That changes RAM, so the base is lost.
     pub fn begin(&mut self, generation: u64, primary_engine_id: Uuid) {
         *self = Self {
             state: ReplicaState::Receiving,
             generation,
             primary_engine_id,
+            base: self.base.filter(|_| is_injected(Fault::ReuseBase)),
             ..Self::default()
         };
     }
@@ -147,12 +158,7 @@ impl Replica {
             let offset = offset_of(run.first_page);
             match run.content {
                 Content::Raw(bytes) => ram.write_through(offset, bytes),
-                Content::Zero => {
-                    let end = offset + run.pages as usize * PAGE_BYTES;
-                    for from in (offset..end).step_by(ZEROS.len()) {
-                        ram.write_through(from, &ZEROS[..ZEROS.len().min(end - from)]);
-                    }
-                }
+                Content::Zero => ram.zero_through(offset, run.pages as usize * PAGE_BYTES),
             }
         }
         Ok(())
@@ -259,6 +265,17 @@ mod tests {
             noted(ReplicaState::HandedOver),
             (128..200).collect::<Vec<_>>()
         );
+    }
+
+    #[test]
+    fn a_replica_that_is_discarded_for_an_error_leaves_no_base() {
+        let mut replica = Replica {
+            state: ReplicaState::InSync,
+            ..Replica::default()
+        };
+        assert!(replica.held().is_some());
+        replica.discard();
+        assert_eq!(replica.held(), None);
     }
 
     /// A stub for tests that do not access RAM.

@@ -123,6 +123,16 @@ impl Engine {
         Ok(serde_json::from_str::<Reply>(&line)?.outcome)
     }
 
+    /// The number of pages with which the last initial sync began, if it had a base.
+    pub(super) fn resync_pages(&self) -> Option<u64> {
+        let log = fs::read_to_string(self.spec.runtime_dir.join(LOG)).ok()?;
+        let mut records = (log.lines()).filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        let start = records.rfind(|record| record["has_base"].is_boolean())?;
+        start["pages"]
+            .as_u64()
+            .filter(|_| start["has_base"] == true)
+    }
+
     /// The last message of the log. For an engine that has exited, it is the reason.
     fn last_message(&self) -> String {
         let log = fs::read_to_string(self.spec.runtime_dir.join(LOG)).unwrap_or_default();

@@ -15,7 +15,7 @@ use super::fault::Fault;
 use super::results::{Blame, Check, Outcome, Results};
 use super::wait::{self, ENGINE_TIMEOUT, GUEST_TIMEOUT};
 use super::{disk_of, ram};
-use crate::control::messages::{Command, PromoteMode, Quantiles, State};
+use crate::control::messages::{Command, PromoteMode, Quantiles, State, Tracker};
 use crate::spec::UserLimits;
 
 /// A slow host stops after the time limit, once it has done the minimum.
@@ -63,6 +63,7 @@ pub(super) fn run(specs: [&Path; 2], fault: Option<Fault>, results: &mut Results
     };
     pair.check_output_commit()?;
     results.pass(Check::OutputCommit);
+    pair.check_resync(results)?;
     pair.check_switchover(results)?;
     let (started, mut failovers) = (Instant::now(), 0);
     while failovers < FAILOVERS_MIN
@@ -150,7 +151,29 @@ impl Pair {
         self.primary.command(command, check).map(drop)
     }
 
-    /// Compares the RAM of both engines between the demotion and the promotion. All checkpoints so far have built the replica.
+    /// Lets the guest run unprotected while the secondary is suspended. The switchover then finds a page that was missed.
+    fn check_resync(&mut self, results: &mut Results) -> Outcome {
+        let check = Check::Resync;
+        if self.primary.status(check)?.tracker == Tracker::Compare {
+            results.skip(check, "the compare tracker always sends all pages");
+            return Ok(());
+        }
+        self.use_protected_guest(check)?;
+        self.secondary.suspend().blame(check)?;
+        self.confirm_fencing(check)?;
+        self.generation += 1;
+        self.await_rounds("the unprotected guest", check)?;
+        self.secondary.resume().blame(check)?;
+        self.primary.await_state(State::Protected, check)?;
+        match self.primary.resync_pages() {
+            Some(pages) => results.pass_with(check, format!("{pages} pages")),
+            None => results.fail(check, "the primary sent all pages again"),
+        }
+        Ok(())
+    }
+
+    /// Compares the RAM of both engines between the demotion and the promotion. The resync and all checkpoints so far have built
+    /// the replica.
     fn check_switchover(&mut self, results: &mut Results) -> Outcome {
         let check = Check::Switchover;
         self.use_protected_guest(check)?;

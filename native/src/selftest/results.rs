@@ -33,6 +33,7 @@ pub enum Check {
     Interrupts,
     Protection,
     OutputCommit,
+    Resync,
     Switchover,
     Failover,
     Disk,

@@ -7,7 +7,7 @@ use super::invariant::Invariant::{
     Soundness,
 };
 use super::seeds::first_violation;
-use super::world::FIRST_COMPARE_SEED;
+use super::world::{FIRST_COMPARE_SEED, FIRST_RESYNC_SEED};
 use crate::fault::Fault;
 
 /// Every fault is detected within these seeds, most within the first few hundred.
@@ -21,6 +21,11 @@ fn assert_detected(fault: Fault, expected: &[Invariant]) {
 fn assert_detected_in_compare_mode(fault: Fault, expected: &[Invariant]) {
     let seeds = FIRST_COMPARE_SEED..FIRST_COMPARE_SEED + SEEDS.end;
     assert_detected_in(seeds, fault, expected);
+}
+
+fn assert_detected_in_resync(fault: Fault) {
+    let seeds = FIRST_RESYNC_SEED..FIRST_RESYNC_SEED + 2000;
+    assert_detected_in(seeds, fault, &[AtomicCheckpoint, NoPageLost]);
 }
 
 fn assert_detected_in(mut seeds: Range<u64>, fault: Fault, expected: &[Invariant]) {
@@ -86,6 +91,31 @@ fn detects_stale_delta_base() {
 #[test]
 fn detects_pages_lost_with_failed_checkpoint() {
     assert_detected(Fault::DropPendingPages, &[NoPageLost]);
+}
+
+#[test]
+fn detects_resync_without_the_unacknowledged_pages() {
+    assert_detected_in_resync(Fault::DropPendingAtResync);
+}
+
+#[test]
+fn detects_resync_to_a_restarted_qemu() {
+    assert_detected_in_resync(Fault::AssumeBase);
+}
+
+#[test]
+fn detects_resync_to_a_foreign_base() {
+    assert_detected_in_resync(Fault::AnyBase);
+}
+
+#[test]
+fn detects_base_of_an_interrupted_resync() {
+    assert_detected_in_resync(Fault::ReuseBase);
+}
+
+#[test]
+fn detects_resync_after_failed_tracking() {
+    assert_detected_in_resync(Fault::BaseWithoutTracking);
 }
 
 #[test]

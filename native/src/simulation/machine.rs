@@ -130,6 +130,11 @@ impl Machine {
         (!self.is_incoming || self.is_loaded).then_some(self.at)
     }
 
+    /// Makes dirty tracking fail until it is restarted.
+    pub(super) fn lose_tracking(&mut self) {
+        self.untracked = true;
+    }
+
     /// Performs one random guest action.
     pub(super) fn act(&mut self, world: &World) {
         if !self.running {

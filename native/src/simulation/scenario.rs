@@ -1,6 +1,7 @@
 //! Runs one seed: random steps and faults, then a fault-free phase in which the cluster must recover.
 
 mod compare;
+mod resync;
 mod switchover;
 
 use std::rc::Rc;
@@ -10,7 +11,7 @@ use super::cluster::Cluster;
 use super::invariant::{Invariant, Violation};
 use super::tally::Tally;
 use super::tampering::Tampering;
-use super::world::{NODES, World};
+use super::world::{FIRST_RESYNC_SEED, NODES, World};
 use crate::control::State;
 use crate::limits::TEST_RESTORE_BACKOFF;
 
@@ -43,7 +44,7 @@ pub(super) fn run(seed: u64, traced: bool) -> Result<Tally, Violation> {
         cluster: Cluster::new(&world),
         world,
     };
-    let outcome = scenario.run();
+    let outcome = scenario.run(seed);
     let tally = scenario.world.oracle.borrow().tally;
     // Break the reference cycle between the machines and the world.
     for node in 0..NODES {
@@ -61,9 +62,11 @@ struct Scenario {
 }
 
 impl Scenario {
-    fn run(&mut self) -> Result<(), Violation> {
+    fn run(&mut self, seed: u64) -> Result<(), Violation> {
         if self.world.compare.is_some() {
             self.run_compare_episodes()?;
+        } else if seed >= FIRST_RESYNC_SEED {
+            self.run_resync_episodes()?;
         } else {
             self.run_steps(STEPS)?;
         }

@@ -9,14 +9,14 @@ use std::thread;
 use super::invariant::{Invariant, Violation};
 use super::scenario::run;
 use super::tally::Tally;
-use super::world::FIRST_COMPARE_SEED;
+use super::world::{FIRST_COMPARE_SEED, FIRST_RESYNC_SEED};
 use crate::fault::{Fault, INJECTED};
 
 /// The default seed range. The suite `models` runs more.
 const SEEDS: Range<u64> = 0..1_000;
 
-/// A seed in compare mode takes about as long as this many others.
-const COMPARE_SEED_COST: u64 = 4;
+/// A seed with episodes takes about as long as this many others.
+const EPISODES_SEED_COST: u64 = 4;
 
 /// Runs one seed. An engine panic counts as a violation.
 pub(super) fn run_seed(seed: u64, traced: bool) -> Result<Tally, Violation> {
@@ -91,11 +91,19 @@ fn invariants_hold_for_all_seeds() {
     assert_no_violation(requested_seeds().unwrap_or(SEEDS));
 }
 
+fn episode_seeds(first: u64) -> Range<u64> {
+    let seeds = requested_seeds().unwrap_or(SEEDS);
+    first..first + SEEDS.end.max(seeds.end - seeds.start) / EPISODES_SEED_COST
+}
+
+#[test]
+fn invariants_hold_across_resyncs() {
+    assert_no_violation(episode_seeds(FIRST_RESYNC_SEED));
+}
+
 #[test]
 fn invariants_hold_in_compare_mode() {
-    let seeds = requested_seeds().unwrap_or(SEEDS);
-    let count = SEEDS.end.max(seeds.end - seeds.start) / COMPARE_SEED_COST;
-    let tally = assert_no_violation(FIRST_COMPARE_SEED..FIRST_COMPARE_SEED + count);
+    let tally = assert_no_violation(episode_seeds(FIRST_COMPARE_SEED));
     assert!(tally.packets_matched > 0 && tally.follower_promotions > 0);
 }
 

@@ -12,11 +12,13 @@ use super::network::Network;
 use super::oracle::Oracle;
 use crate::checkpoint::Flush;
 use crate::clock::Clock;
-use crate::fault::{Fault, rarely};
+use crate::fault::{Fault, is_injected};
 
 /// Maximum number of hosts.
 pub(super) const NODES: usize = 3;
 
+/// The first seed that aims its faults at resyncs.
+pub(super) const FIRST_RESYNC_SEED: u64 = 500_000;
 /// The first seed whose engines use compare mode.
 pub(super) const FIRST_COMPARE_SEED: u64 = 1_000_000;
 
@@ -67,7 +69,10 @@ impl World {
             backups: RefCell::default(),
             media: Default::default(),
             // Most clusters have two nodes.
-            nodes: if rarely(seed % 4 == 3, Fault::DialOtherPeers, true) {
+            nodes: if seed % 4 == 3
+                || is_injected(Fault::DialOtherPeers)
+                || is_injected(Fault::AnyBase)
+            {
                 3
             } else {
                 2

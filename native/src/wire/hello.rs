@@ -85,6 +85,9 @@ pub struct Welcome {
     pub engine_id: Uuid,
     /// The replica that it holds, if it is complete.
     pub replica: Option<ReplicaHeld>,
+    /// The checkpoint that its RAM holds, even if that replica is outdated. Releases up to 0.4.0 omit and ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub base: Option<ReplicaHeld>,
     /// Release of the secondary's kernel. A primary reverses roles only if it has the same release. The secondary omits the
     /// release if the QEMU builds differ, which prevents the role reversal in every protocol version.
     #[serde(default)]
@@ -96,8 +99,8 @@ fn unnegotiated() -> u16 {
     11
 }
 
-/// A complete replica.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// The identity of a replica.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaHeld {
     /// Its generation.
     pub generation: u64,
@@ -307,6 +310,7 @@ mod tests {
                 node: "n2".to_owned(),
                 engine_id: Uuid::from_u128(4),
                 replica,
+                base: replica,
                 kernel: None,
             };
             let payload = welcome.to_payload().expect("within the size limit");

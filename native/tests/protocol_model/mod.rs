@@ -1,6 +1,7 @@
 //! The transition function of the replication model.
 
 mod properties;
+mod resync;
 mod state;
 mod tampering;
 
@@ -44,6 +45,12 @@ pub enum Guard {
     ReleaseEarlierOnly,
     /// The pages of both failed checkpoints become pending again.
     ResendOverlappedPages,
+    /// A resync needs a secondary that offers the remembered base.
+    BaseIsOffered,
+    /// Both sides forget the base when an initial sync begins.
+    SyncConsumesBase,
+    /// A resync needs dirty tracking without a failure.
+    TrackerHasNotFailed,
 }
 
 /// Model parameters. `missing` is the disabled guard.
@@ -52,6 +59,8 @@ pub struct Protocol {
     /// Once per run, swap two frames, repeat a transaction or inject one from another generation. This mode allows only one
     /// connection, to keep the state space searchable.
     pub tampers: bool,
+    /// Once per run, the primary enters solo mode. This mode trades one guest action for one more connection.
+    pub resyncs: bool,
 }
 
 impl Primary {
@@ -140,8 +149,12 @@ impl Protocol {
             primary.epoch = secondary.epoch;
             secondary.next_epoch = Some(secondary.epoch + 1);
         } else {
-            primary.pending = [self.has_guard(Guard::InitialSyncSendsAll); PAGES];
-            primary.dirty = [false; PAGES];
+            state.is_resynced = self.take_base(primary, secondary);
+            if !state.is_resynced {
+                primary.pending = [self.has_guard(Guard::InitialSyncSendsAll); PAGES];
+                primary.dirty = [false; PAGES];
+            }
+            primary.is_untracked = false;
             primary.replica_holder = true;
             primary.initial_sync = true;
             let epoch = primary.epoch + 1;
@@ -228,6 +241,7 @@ impl Protocol {
         match frame {
             Frame::SyncBegin { epoch } => {
                 secondary.state = ReplicaState::Receiving;
+                (secondary.base).take_if(|_| self.has_guard(Guard::SyncConsumesBase));
                 secondary.staged = None;
                 secondary.next_epoch = Some(epoch);
             }
@@ -317,11 +331,15 @@ impl Model for Protocol {
         }
         if let Some(primary) = &state.primary {
             actions.push(Action::PrimaryDies);
-            if primary.moment < MOMENTS_MAX {
+            if primary.moment < MOMENTS_MAX - u8::from(self.resyncs) {
                 actions.extend((0..PAGES).map(|page| Action::GuestWrites { page }));
                 actions.push(Action::GuestSends);
             }
-            let connections_max = if self.tampers { 1 } else { CONNECTIONS_MAX };
+            let connections_max = if self.tampers {
+                1
+            } else {
+                CONNECTIONS_MAX + u8::from(self.resyncs)
+            };
             if primary.link.is_none() && state.connections < connections_max {
                 actions.push(Action::GainLink);
             }
@@ -341,6 +359,7 @@ impl Model for Protocol {
                 actions.push(Action::TakeAck);
             }
             self.tamperings(state, actions);
+            self.outages(state, actions);
         } else if state.secondary.state == ReplicaState::InSync {
             actions.push(Action::PromoteHot);
         }
@@ -359,7 +378,7 @@ impl Model for Protocol {
                 let primary = state.primary.as_mut()?;
                 primary.moment += 1;
                 primary.ram[page] = primary.moment;
-                primary.dirty[page] = true;
+                primary.dirty[page] = !primary.is_untracked;
             }
             Action::GuestSends => {
                 let primary = state.primary.as_mut()?;
@@ -402,6 +421,9 @@ impl Model for Protocol {
             Action::PrimaryDies => state.primary = None,
             Action::SwapFrames | Action::RepeatTransaction | Action::SendForeignTransaction => {
                 Self::tamper(&mut state, action)?;
+            }
+            Action::EnterSolo | Action::TrackerFails | Action::RestartQemu => {
+                Self::take_outage_step(&mut state, action)?;
             }
             Action::PromoteHot => state.promoted = Some(state.secondary.snapshot.moment),
         }

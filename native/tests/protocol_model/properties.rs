@@ -51,6 +51,12 @@ pub fn properties() -> Vec<Property<Protocol>> {
             },
         ),
         Property::sometimes(
+            "a replica is promoted after a resync",
+            |protocol: &Protocol, state: &State| {
+                state.promoted.is_some() && (state.is_resynced || !protocol.resyncs)
+            },
+        ),
+        Property::sometimes(
             "replication resumes with the same replica",
             |_: &Protocol, state: &State| {
                 state.connections == 2

@@ -66,6 +66,10 @@ pub struct Primary {
     pub link: Option<u8>,
     /// The secondary has started an initial sync from this engine instance.
     pub replica_holder: bool,
+    /// The last acknowledged epoch of the replica that it gave up.
+    pub base: Option<u8>,
+    /// Dirty tracking has failed.
+    pub is_untracked: bool,
     pub outgoing: VecDeque<Frame>,
     /// Number of the next frame of this connection.
     pub sequence: u8,
@@ -86,6 +90,8 @@ pub struct Secondary {
     pub ram: Ram,
     pub epoch: u8,
     pub snapshot: Snapshot,
+    /// The epoch of the outdated replica that RAM holds.
+    pub base: Option<u8>,
     /// The staged pages of the open transaction.
     pub staged: Option<Vec<(usize, u8)>>,
     pub next_epoch: Option<u8>,
@@ -109,6 +115,10 @@ pub struct State {
     pub promoted: Option<u8>,
     /// Tampering has occurred in this run.
     pub tampered: bool,
+    /// The primary has given up a replica in this run.
+    pub has_had_outage: bool,
+    /// The last initial sync had a base.
+    pub is_resynced: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -125,6 +135,9 @@ pub enum Action {
     LoseLinkAtSecondary,
     PrimaryDies,
     PromoteHot,
+    EnterSolo,
+    TrackerFails,
+    RestartQemu,
     SwapFrames,
     RepeatTransaction,
     SendForeignTransaction,
@@ -149,6 +162,8 @@ impl State {
                 overlapped: None,
                 link: None,
                 replica_holder: false,
+                base: None,
+                is_untracked: false,
                 outgoing: VecDeque::new(),
                 sequence: 0,
                 sent: Vec::new(),
@@ -159,6 +174,7 @@ impl State {
                 ram: [u8::MAX; PAGES],
                 epoch: 0,
                 snapshot: Snapshot::default(),
+                base: None,
                 staged: None,
                 next_epoch: None,
                 next_sequence: 0,
@@ -171,6 +187,8 @@ impl State {
             seen: 0,
             promoted: None,
             tampered: false,
+            has_had_outage: false,
+            is_resynced: false,
         }
     }
 }

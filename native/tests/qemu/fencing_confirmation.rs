@@ -3,6 +3,7 @@
 use crate::common::client::Traffic;
 use crate::common::engine::{CommandError, Engine, protected_pair, proxied_spec, spec};
 use crate::common::in_guest_lab;
+use crate::common::pair::Pair;
 use crate::common::proxy::Proxy;
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -89,5 +90,24 @@ fn fencing_confirmation_allows_solo_before_the_link_times_out() {
         assert_eq!(first.status()["peer"]["silent"], false);
         traffic.wait_progress(20);
         traffic.finish();
+    });
+}
+
+#[test]
+fn both_sides_report_a_silent_link_before_it_times_out() {
+    in_guest_lab(|lab| {
+        let proxy = Proxy::before(2);
+        let mut pair = Pair::start(&proxied_spec(lab, 1), &spec(lab, 2));
+        pair.second.take_events();
+        proxy.stall();
+        for engine in [&pair.first, &pair.second] {
+            assert_eq!(engine.wait_event("peer-silent")["generation"], 1);
+        }
+        proxy.heal();
+        pair.traffic.wait_progress(20);
+        pair.second.wait_status("a responsive primary", |status| {
+            status["peer"]["connected"] == true && status["peer"]["silent"] == false
+        });
+        pair.stop();
     });
 }

@@ -14,6 +14,7 @@ use crate::common::engine::{Engine, behind_proxy, pc_spec, proxied_spec};
 use crate::common::eventually;
 use crate::common::kvm::{assert_runs_under_kvm, in_kvm_guest_lab};
 use crate::common::layout::with_virt_install_devices;
+use crate::common::pair::{has_used_base, run_unprotected};
 use crate::common::proxy::Proxy;
 use crate::common::ram::switch_over_with_equal_ram;
 use crate::common::shell::add_to_cmdline;
@@ -35,6 +36,7 @@ fn one_vcpu_with_a_shared_disk() {
         });
         let mut scenario = Scenario::boot(specs, [disk.clone(), disk], 1);
         scenario.withhold_acks();
+        scenario.resync();
         scenario.move_and_reboot();
     });
 }
@@ -47,7 +49,9 @@ fn two_vcpus_with_a_replicated_disk_and_the_devices_of_virt_install() {
             let (spec, disk) = with_replicated_disk(spec, lab, node);
             (with_virt_install_devices(spec), disk)
         });
-        Scenario::boot([first, second], [first_disk, second_disk], 2).move_and_reboot();
+        let mut scenario = Scenario::boot([first, second], [first_disk, second_disk], 2);
+        scenario.resync();
+        scenario.move_and_reboot();
     });
 }
 
@@ -101,26 +105,37 @@ impl Scenario {
         self.clients.verify("withheld acks", &self.disks);
     }
 
+    /// The next switchover compares the RAM.
+    fn resync(&mut self) {
+        self.proxies[1].cut();
+        run_unprotected(&self.engines[0], 2);
+        self.clients.verify("loss of the link", &self.disks[..1]);
+        self.proxies[1].heal();
+        self.engines[0].wait_state("protected");
+        assert!(has_used_base(&self.engines[0]));
+        self.clients.verify("resync", &self.disks);
+    }
+
     fn move_and_reboot(self) {
         let ([first, second], mut clients) = (self.engines, self.clients);
 
         // The comparison includes the pages that KVM writes itself: pvclock, steal time and PV EOI.
-        let used_pages = switch_over_with_equal_ram(&first, &second, &self.proxies[1], 2);
+        let used_pages = switch_over_with_equal_ram(&first, &second, &self.proxies[1], 3);
         assert!(used_pages > 1000, "only {used_pages} pages are in use");
         second.wait_state("protected");
         clients.verify("switchover with equal RAM", &self.disks);
 
-        let demote = json!({"command": "demote", "timeout_ms": 600_000, "swap_generation": 3});
+        let demote = json!({"command": "demote", "timeout_ms": 600_000, "swap_generation": 4});
         let demoted = second.command(demote).expect("demote");
         assert_eq!(demoted["demoted"], "swapped");
         first.wait_state("handed-over");
-        first.promote("hot", 3).expect("role reversal");
+        first.promote("hot", 4).expect("role reversal");
         clients.verify("role reversal", &self.disks);
 
         // TCP retransmits the pending write request if necessary.
         clients.writes.request_write();
         first.kill();
-        second.promote("hot", 4).expect("failover");
+        second.promote("hot", 5).expect("failover");
         assert_runs_under_kvm(&second, self.vcpus);
         let expected = format!("note {}\n", clients.writes.confirmed);
         assert_eq!(clients.writes.read_reply(), expected);

@@ -48,6 +48,7 @@ mod rdma;
 mod refusals;
 mod reset;
 mod resize;
+mod resync;
 mod role_reversal;
 mod same_machine;
 mod sparse_disks;

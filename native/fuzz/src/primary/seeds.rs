@@ -15,6 +15,7 @@ fn welcome(replica: Option<ReplicaHeld>) -> Vec<u8> {
         node: "n2".to_owned(),
         engine_id: Uuid::max(),
         replica,
+        base: replica,
         kernel: None,
     };
     input(

@@ -24,7 +24,7 @@ pub enum Event {
         /// The generation.
         generation: u64,
     },
-    /// The secondary has missed its heartbeats while output release depends on it.
+    /// The peer has missed its heartbeats. A primary reports this only while output release depends on the peer.
     PeerSilent {
         /// The generation of its replica.
         generation: u64,

@@ -252,6 +252,7 @@ fn both_ends_set_tcp_nodelay() {
         node: "n2".to_owned(),
         engine_id: uuid,
         replica: None,
+        base: None,
         kernel: None,
     };
     for choice in [TransportChoice::Plain, tls(folder.path(), 1)] {

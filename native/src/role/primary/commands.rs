@@ -7,7 +7,7 @@ use super::execution::{Refusal, ShutdownMode};
 use super::{Demotion, Engine, Fatal, IdleDetector, Mode, Next, Ports, Primary};
 use crate::control::{Command, ErrorCode, OkBody, PendingCommand, PromoteMode, ReplyHandle};
 use crate::disk::{OtherHolders, Storage, Writes};
-use crate::guest::{Network, RunControl, Vm};
+use crate::guest::{Memory, Network, RunControl, Vm};
 use crate::link::{Accept, LinkError};
 use crate::release::{PeerOutdated, Promoted, Solo};
 use crate::report;
@@ -287,7 +287,12 @@ impl<P: Ports> Primary<P> {
             Ok(permit) => {
                 self.close_link(engine, Some(&LinkError::Gone));
                 self.peer.clear_outdated();
-                self.peer.forget_replica();
+                // A secondary that has sent an outdate notice is stopping, so its RAM is gone.
+                if connections.is_none() || !self.guest.vm.tracks_without_full_capture() {
+                    self.peer.forget_replica();
+                }
+                let (outdated, acked_epoch) = (self.guest.generation(), self.output.acked_epoch());
+                self.peer.keep_base(outdated, acked_epoch, engine.now());
                 self.guest.begin_generation(generation);
                 self.output.continue_from(0);
                 let progress = self.output.enter_solo(engine, self.guest.disks(), permit);

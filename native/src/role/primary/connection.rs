@@ -5,6 +5,7 @@ use super::{Demotion, Engine, Failure, Fatal, InitialSync, Ports, Primary};
 use crate::control::Event;
 use crate::disk::DiskReplicas;
 use crate::fault::{Fault, is_injected};
+use crate::guest::dirty::Purpose;
 use crate::guest::{Devices, Memory, Network};
 use crate::limits::TEST_RESTORE_BACKOFF;
 use crate::link::LinkError;
@@ -62,11 +63,41 @@ impl<P: Ports> Primary<P> {
         Ok(())
     }
 
-    fn begin_initial_sync(&mut self, engine: &Engine<P>, welcome: &Welcome) -> Result<(), Failure> {
-        self.guest.vm.track().map_err(Failure::Tracking)?;
+    /// Whether the pending and dirty pages are all that the secondary lacks. See `peer/base.rs`.
+    fn has_base(&mut self, engine: &mut Engine<P>, welcome: &Welcome) -> Result<bool, Failure> {
+        if !self.peer.take_base(engine, welcome) {
+            return Ok(false);
+        }
+        // The scan shows whether dirty tracking has failed since the last checkpoint.
+        match self.checkpoints().scan(engine, Purpose::Capture) {
+            Err(Failure::Tracking(_)) => {
+                Ok(is_injected(Fault::BaseWithoutTracking) && self.guest.vm.track().is_ok())
+            }
+            scanned => scanned.map(|_| true),
+        }
+    }
+
+    fn begin_initial_sync(
+        &mut self,
+        engine: &mut Engine<P>,
+        welcome: &Welcome,
+    ) -> Result<(), Failure> {
+        let has_base = self.has_base(engine, welcome)?;
+        if !has_base {
+            self.guest.vm.track().map_err(Failure::Tracking)?;
+            self.capture.mark_all_pending();
+        } else if is_injected(Fault::DropPendingAtResync) {
+            self.capture.mark_all_sent();
+        }
         let (generation, epoch) = (self.guest.generation(), self.output.acked_epoch() + 1);
-        tracing::info!(node = welcome.node, generation, "starting initial sync");
-        self.capture.mark_all_pending();
+        let pages = self.capture.pending().count();
+        tracing::info!(
+            node = welcome.node,
+            generation,
+            has_base,
+            pages,
+            "starting initial sync"
+        );
         self.output.forget_peer_disks();
         self.peer.begin_replica(welcome.engine_id);
         self.guest.lifecycle.begin_initial_sync();

@@ -124,7 +124,7 @@ impl<P: Ports> Secondary<P> {
                 epoch = self.replica.epoch,
                 "the replica is outdated: the primary continues without it"
             );
-            self.discard_replica();
+            self.outdate_replica();
         }
         self.publish_status(engine);
     }

@@ -7,7 +7,7 @@ use crate::link::LinkError;
 use crate::report;
 use crate::role::PeerCaller;
 use crate::role::admission::{Admission, LocalIdentity, admit, mismatch};
-use crate::wire::{ReplicaHeld, Welcome, negotiate};
+use crate::wire::{Welcome, negotiate};
 
 impl<P: Ports> Secondary<P> {
     /// Starts QEMU in incoming mode and handles the pending connection, if there is one.
@@ -74,7 +74,7 @@ impl<P: Ports> Secondary<P> {
                         theirs = caller.hello.generation,
                         "the replica is outdated"
                     );
-                    self.discard_replica();
+                    self.outdate_replica();
                 }
                 self.connect(engine, caller, admission);
                 if has_changed && self.peer.is_connected() {
@@ -88,18 +88,15 @@ impl<P: Ports> Secondary<P> {
     }
 
     fn connect(&mut self, engine: &Engine<P>, caller: PeerCaller<P>, admission: Admission) {
-        let replica = (admission == Admission::Continue).then_some(ReplicaHeld {
-            generation: self.replica.generation,
-            epoch: self.replica.epoch,
-            primary_engine_id: self.replica.primary_engine_id,
-        });
+        let base = self.replica.held();
         let hello = caller.hello.clone();
         let is_same_build = self.fingerprint.is_same_build(&hello.fingerprint);
         let welcome = Welcome {
             protocol: negotiate(&hello).expect("admission has checked the protocol version"),
             node: engine.spec.node.clone(),
             engine_id: engine.id,
-            replica,
+            replica: base.filter(|_| admission == Admission::Continue),
+            base,
             kernel: is_same_build.then(|| engine.kernel.clone()),
         };
         match caller.welcome(&welcome, engine.now()) {
@@ -128,6 +125,7 @@ impl<P: Ports> Secondary<P> {
                     node: hello.node,
                     kernel: hello.kernel,
                     sync_rejected: false,
+                    is_silent: false,
                 });
                 if admission == Admission::Continue {
                     (self.disks).repeat_report(self.replica.generation, &mut self.peer);

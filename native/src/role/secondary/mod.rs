@@ -128,6 +128,7 @@ impl<P: Ports> Secondary<P> {
             node: retained.node,
             kernel: retained.kernel,
             sync_rejected: false,
+            is_silent: false,
         });
         secondary.publish_status(engine);
         secondary
@@ -189,6 +190,12 @@ impl<P: Ports> Secondary<P> {
     #[cfg(test)]
     pub(crate) fn follower_state(&self) -> (bool, bool) {
         (self.comparison.is_ahead(), self.comparison.is_lost())
+    }
+
+    /// Discards an outdated replica, but keeps its RAM as the base of a resync.
+    fn outdate_replica(&mut self) {
+        self.replica.base = self.replica.held();
+        self.discard_replica();
     }
 
     /// Discards the replica and the result of its test restore.

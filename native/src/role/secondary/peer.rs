@@ -1,7 +1,8 @@
 //! The connection from the primary. This part returns a failure of the link, and its caller closes the link.
 
 use super::{Engine, Ports};
-use crate::limits::OUTDATE_NOTICE_TIMEOUT;
+use crate::control::Event;
+use crate::limits::{OUTDATE_NOTICE_TIMEOUT, PEER_QUIET};
 use crate::link::LinkError;
 use crate::report;
 use crate::role::PeerLink;
@@ -19,6 +20,8 @@ pub struct Connection<P: Ports> {
     pub kernel: Option<String>,
     /// The initial sync was rejected, so a disconnection is expected.
     pub sync_rejected: bool,
+    /// The status shows the primary as unresponsive.
+    pub is_silent: bool,
 }
 
 /// The secondary's view of its primary.
@@ -44,13 +47,21 @@ impl<P: Ports> Peer<P> {
         Ok(())
     }
 
-    /// Sends heartbeats. Fails if the primary times out.
+    /// Sends heartbeats, and reports an unresponsive primary. Fails if the primary times out.
     pub fn keep_alive(&mut self, engine: &Engine<P>) -> Result<(), LinkError> {
-        let Some(link) = self.link() else {
+        let Some(connection) = &mut self.connection else {
             return Ok(());
         };
-        let kept = link.keep_alive(engine.now());
-        (engine.shared_status).record_peer_activity(link.last_received_at());
+        let kept = connection.link.keep_alive(engine.now());
+        (engine.shared_status).record_peer_activity(connection.link.last_received_at());
+        let silent = connection.link.silence() >= PEER_QUIET;
+        if std::mem::replace(&mut connection.is_silent, silent) != silent {
+            (engine.shared_status).update(|status| status.peer.silent = silent);
+            if silent {
+                let generation = connection.generation;
+                engine.events.send(Event::PeerSilent { generation });
+            }
+        }
         kept
     }
 

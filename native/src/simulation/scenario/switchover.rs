@@ -7,7 +7,7 @@ use super::{Cluster, FaultRates, Scenario, State, World};
 /// Upper bound on the steps of a switchover.
 const STEPS_MAX: usize = 2000;
 
-fn fault_free(seed: u64) -> Scenario {
+pub(super) fn fault_free(seed: u64) -> Scenario {
     let world = World::new(seed, false);
     world.fault_free.set(true);
     Scenario {

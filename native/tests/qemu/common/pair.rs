@@ -1,6 +1,6 @@
 //! A primary, a secondary and a client of their guest.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::client::{Traffic, guest_command};
 use super::engine::Engine;
@@ -47,6 +47,20 @@ impl Pair {
         self.first.stop();
         self.second.stop();
     }
+}
+
+/// Lets a primary that has lost its link run unprotected in `generation`.
+pub fn run_unprotected(primary: &Engine, generation: u64) {
+    let connections = &primary.wait_state("frozen")["peer"]["connections"];
+    let command =
+        json!({"command": "enter-solo", "generation": generation, "connections": connections});
+    primary.command(command).expect("enter-solo");
+}
+
+/// Whether the last initial sync of `primary` was a resync.
+pub fn has_used_base(primary: &Engine) -> bool {
+    let starts = primary.lines_with("starting initial sync");
+    starts.last().expect("an initial sync has started")["has_base"] == true
 }
 
 /// Counts the logged connection rejections of this `kind`.

@@ -173,7 +173,9 @@ impl<P: Ports> Peer<P> {
         } else {
             let solo = may_dial_others(output);
             (self.avoidance).record_probe(self.reconnect.node(), false, now);
-            self.reconnect.failed(&engine.spec.peers, solo);
+            if !self.base.is_some_and(|base| base.is_awaited(now)) {
+                self.reconnect.failed(&engine.spec.peers, solo);
+            }
         }
         if self.dial_errors.note(&message, now) {
             engine.report_error_with(message, cause);

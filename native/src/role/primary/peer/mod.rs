@@ -3,6 +3,7 @@
 
 mod ack_timeout;
 mod avoidance;
+mod base;
 mod changes;
 mod delay;
 mod dial;
@@ -17,6 +18,7 @@ use uuid::Uuid;
 
 use self::ack_timeout::AckTimeout;
 use self::avoidance::Avoidance;
+use self::base::{Base, KnownReplica};
 use self::delay::DelayMeter;
 use self::dial_errors::DialErrors;
 use self::probe::Probe;
@@ -67,6 +69,7 @@ pub struct Peer<P: Ports> {
     kernel: Option<String>,
     /// The engine that holds the replica or is receiving it.
     replica_holder: Option<Uuid>,
+    base: Option<Base>,
     /// The secondary's outdate notice, until it is used or invalidated.
     outdated: Option<PeerOutdated>,
     last_outdated_event: Instant,
@@ -91,6 +94,7 @@ impl<P: Ports> Peer<P> {
             relink_after: None,
             kernel: None,
             replica_holder: None,
+            base: None,
             outdated: None,
             last_outdated_event: now,
             dial_errors: DialErrors::default(),
@@ -158,15 +162,17 @@ impl<P: Ports> Peer<P> {
         welcome: &Welcome,
     ) -> Option<u64> {
         let replica = welcome.replica.as_ref()?;
-        let ours = output.is_replicated()
-            && self.replica_holder == Some(welcome.engine_id)
-            && replica.primary_engine_id == engine.id
-            && replica.generation == guest.generation()
+        let known = KnownReplica {
+            holder: self.replica_holder?,
+            generation: guest.generation(),
+            acked_epoch: output.acked_epoch(),
+        };
+        // The output of epochs whose acks were lost is released with the next epoch.
+        let continues = output.is_replicated()
+            && known.is(replica, welcome.engine_id, engine.id)
             // The epoch was unbounded during shutdown. It may exceed the secondary's transaction size limit.
             && !(guest.lifecycle.is_shutting_down() && guest.policy.is_large());
-        // The secondary is up to two epochs ahead if their acks were lost. Their output is released with the next epoch.
-        let acked = output.acked_epoch();
-        (ours && (acked..=acked + 2).contains(&replica.epoch)).then_some(replica.epoch)
+        continues.then_some(replica.epoch)
     }
 
     /// Records that the engine `holder` is about to receive a new replica.
