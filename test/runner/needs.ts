@@ -92,9 +92,9 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
       // A protected Debian guest of 1 GiB, its replica, and an unprotected guest.
       const memory_mib = 4600;
       if (args.includes('--site')) {
-        // Three copies of a guest of 2 GiB.
+        // Two copies of a guest of 4 GiB.
         const images = ['build', 'guest-pc', 'guest-debian', 'guest-disk', 'measures'] as const;
-        return withGuests([...bootstrap, 'redis-tools', 'qemu-utils'], images, memory_mib + 3 * 1024);
+        return withGuests([...bootstrap, 'redis-tools', 'qemu-utils'], images, memory_mib + 5 * 1024);
       }
       const libvirt = ['libvirt-daemon', 'libvirt-daemon-driver-qemu', 'libvirt-clients'];
       if (args.includes('--versus')) {

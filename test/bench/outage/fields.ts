@@ -1,10 +1,11 @@
 // The metrics of npm run bench -- --outage.
 import type { Field } from '../report/fields.js';
 
-/** Each case has a ratio with this target, and a prediction error. */
+/** Each case has a ratio with this target. */
 const TARGETS = [
   ['secondary', 'outage-secondary', 'the secondary fails, witness only', 0.08],
   ['primary', 'outage-primary', "the primary fails, tune's defaults", 0.2],
+  ['sync_link', 'outage-sync-link', "the sync link fails, tune's defaults", 0.1],
   ['fast', 'outage-fast', 'the primary fails, --token 300', 0.1],
   ['ten_vms', 'outage-ten-vms', 'the slowest of ten VMs', 0.35],
 ] as const;
@@ -17,7 +18,8 @@ const CASE_FIELDS = [
     name: `outage_${name}_ratio` as const,
     ...{ title: `worst gap: ${title}`, unit: '× median before', measure, target: { most } },
   })),
-  ...TARGETS.map(([name, measure, title]) => ({
+  // `kemari tune` predicts only the losses of a node.
+  ...TARGETS.filter((target) => target[0] !== 'sync_link').map(([name, measure, title]) => ({
     name: `outage_${name}_prediction_error` as const,
     ...{ title: `prediction error: ${title}`, unit: '× median', measure, target: { most: 0.3 } },
   })),

@@ -17,7 +17,7 @@ export interface Series {
   readonly cluster: string;
   /** The gaps on the same cluster without a witness and without tuning. */
   readonly before_ms: readonly number[];
-  readonly predicted_ms: number;
+  readonly predicted_ms: number | undefined;
   readonly rounds: Outage[];
 }
 
@@ -47,14 +47,22 @@ export function recordSeries(results: Results, all: readonly Series[], others: r
       .map(({ cluster, before_ms, predicted_ms, rounds }) => {
         const gaps_ms = rounds.map(({ gap_ms }) => gap_ms);
         const gaps = results.record(`${cluster}, ${name}: gap`, 'ms', gaps_ms);
-        results.record(`${cluster}, ${name}: prediction`, 'ms', [predicted_ms]);
-        return { ratio: gaps.most / median([...before_ms]), error: Math.abs(predicted_ms / gaps.median - 1) };
+        if (predicted_ms !== undefined)
+          results.record(`${cluster}, ${name}: prediction`, 'ms', [predicted_ms]);
+        return {
+          ratio: gaps.most / median([...before_ms]),
+          error: Math.abs((predicted_ms ?? NaN) / gaps.median - 1),
+        };
       });
     if (figures.length === 0) continue;
     results.figure(`outage_${name}_ratio`, max(figures.map(({ ratio }) => ratio)));
-    results.figure(`outage_${name}_prediction_error`, max(figures.map(({ error }) => error)));
+    if (name !== 'sync_link')
+      results.figure(`outage_${name}_prediction_error`, max(figures.map(({ error }) => error)));
   }
-  const losses = [...measured.flatMap((one) => (one.case === 'secondary' ? [] : one.rounds)), ...others];
+  const losses = [
+    ...measured.flatMap((one) => (one.case === 'secondary' || one.case === 'sync_link' ? [] : one.rounds)),
+    ...others,
+  ];
   if (losses.length === 0) return;
   results.figure('outage_rounds', losses.length);
   results.figure('outage_rounds_waited', losses.filter(({ waited }) => waited).length);

@@ -7,6 +7,8 @@ import { outageOf, type Outage } from './figures.js';
 
 /** These replies must follow the fencing, so that the measurement includes a gap that the fencing ends. */
 const REPLIES_AFTER_FENCING = 3;
+/** More replies than can be under way when a link is cut. */
+const REPLIES_AFTER_CUT = 20;
 
 export interface Round extends Outage {
   readonly victim_was_dc: boolean;
@@ -51,6 +53,23 @@ export async function cutPower(cluster: OutageCluster, victim: string): Promise<
     `${victim} (${victim === dc ? 'DC' : 'not DC'}, ${primaries} of ${traffics.length} primaries) ` +
     `lost power at ${new Date(cut_ms).toTimeString().slice(0, 8)}.${String(cut_ms % 1000).padStart(3, '0')}`;
   return { gap_ms, waited, victim_was_dc: victim === dc, summary };
+}
+
+/** Cuts the sync cable of `node` until the guest answers again. The cluster must be ready. */
+export async function cutSyncLink(
+  { lab, guests, traffics }: OutageCluster,
+  node: string,
+  primary: string,
+): Promise<Round> {
+  const { dc } = await lab.status(node);
+  const cut_ms = Date.now();
+  await lab.power.cut(node, 'sync');
+  await Promise.all(traffics.map((traffic) => traffic.answered(REPLIES_AFTER_CUT)));
+  await Promise.all(guests.map((guest) => guest.state(primary, ['solo'])));
+  await lab.power.uncut(node, 'sync');
+  const gap_ms = Math.max(...traffics.map(({ answers }) => outageOf(answers.list, cut_ms, Infinity).gap_ms));
+  const summary = `gap ${(gap_ms / 1000).toFixed(2)} s; ${node} lost its sync link`;
+  return { gap_ms, waited: false, victim_was_dc: node === dc, summary };
 }
 
 /** The time of the first start of the resource `OTHER` after `from_ms`. */

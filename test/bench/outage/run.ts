@@ -3,6 +3,7 @@ import type { Reporter } from '../../demo/reporter.js';
 import type { LabOptions } from '../../lab/settings.js';
 import type { Arguments } from '../arguments.js';
 import { spin } from '../cluster/measure.js';
+import type { Placement } from '../density/fleet.js';
 import { Results } from '../report/results.js';
 import type { Run } from '../run.js';
 import { messagesOf } from '../runner.js';
@@ -10,7 +11,7 @@ import type { Settings } from '../settings.js';
 import { OutageCluster } from './cluster.js';
 import type { Case } from './fields.js';
 import { recordSeries, type Outage, type Series } from './figures.js';
-import { cutPower, type Round } from './round.js';
+import { cutPower, cutSyncLink, type Round } from './round.js';
 
 interface Layout {
   readonly name: string;
@@ -27,6 +28,7 @@ const LAYOUTS: readonly Layout[] = [
 const PARTS = [
   'outage-secondary',
   'outage-primary',
+  'outage-sync-link',
   'outage-fast',
   'outage-ten-vms',
   'outage-saturation',
@@ -64,9 +66,9 @@ class OutageRun {
   async run(): Promise<Run> {
     const layouts = LAYOUTS.filter(({ name }) => this.#selects(name, LAYOUT_NAMES));
     for (const layout of layouts) {
-      const parts = (['outage-secondary', 'outage-primary', layout.last_part] as const).filter((part) =>
-        this.#selects(part),
-      );
+      const parts = (
+        ['outage-secondary', 'outage-primary', 'outage-sync-link', layout.last_part] as const
+      ).filter((part) => this.#selects(part));
       await this.#attempt(layout.title, parts, () =>
         this.#on(layout, '', (cluster) => this.#compare(cluster, layout.title, parts)),
       );
@@ -117,8 +119,10 @@ class OutageRun {
     this.#results.accel = (await first?.guest.engine(first.primary))?.accel;
 
     const measure = async (name: Case, count: number, round: (index: number) => Promise<Round>) => {
-      const predicted_ms = await cluster.predicted_ms(name === 'secondary' ? name : 'primary');
-      this.#reporter.say(`${name}: kemari tune predicts ${(predicted_ms / 1000).toFixed(2)} s`);
+      const lost = name === 'secondary' ? name : 'primary';
+      const predicted_ms = name === 'sync_link' ? undefined : await cluster.predicted_ms(lost);
+      if (predicted_ms !== undefined)
+        this.#reporter.say(`${name}: kemari tune predicts ${(predicted_ms / 1000).toFixed(2)} s`);
       const rounds: Round[] = [];
       this.#series.push({ case: name, cluster: title, before_ms, predicted_ms, rounds });
       while (rounds.length < count) {
@@ -145,6 +149,12 @@ class OutageRun {
     if (parts.includes('outage-primary')) {
       await cluster.tune();
       await losePrimaries('primary');
+    }
+    if (parts.includes('outage-sync-link')) {
+      await cluster.tune();
+      await measure('sync_link', Math.ceil(settings.outage_rounds / 2), (index) =>
+        loseSyncLink(cluster, index),
+      );
     }
     if (parts.includes('outage-fast')) {
       await cluster.tune('--token', '300');
@@ -193,6 +203,12 @@ class OutageRun {
 async function lose(cluster: OutageCluster, role: 'primary' | 'secondary'): Promise<Round> {
   const [placement] = await cluster.ready();
   return cutPower(cluster, placement?.[role] ?? '');
+}
+
+/** Alternates between the cables of the two nodes. */
+async function loseSyncLink(cluster: OutageCluster, index: number): Promise<Round> {
+  const [{ primary, secondary }] = (await cluster.ready()) as [Placement];
+  return cutSyncLink(cluster, index % 2 === 0 ? primary : secondary, primary);
 }
 
 /** The survivor of a round usually becomes both the DC and the primary. Every third round first separates the two. */

@@ -9,6 +9,7 @@ import { distant } from './distant.js';
 import { largeRedis } from './large-redis.js';
 import { largeState } from './large-state.js';
 import { lossy } from './lossy.js';
+import { ramSync } from './ram-sync.js';
 import { ramTimes } from './ram-times.js';
 import { slowDisk } from './slow-disk.js';
 import { sparseSync } from './sparse-sync.js';
@@ -20,6 +21,7 @@ export const SITE: readonly StandaloneBenchmark[] = [
   largeRedis,
   distant,
   lossy,
+  ramSync,
   ramTimes,
 ];
 

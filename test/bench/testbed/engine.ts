@@ -148,10 +148,14 @@ export class BenchEngine {
     return parseUsage(text);
   }
 
+  async signal(name: 'STOP' | 'CONT' | 'KILL'): Promise<void> {
+    await this.#testbed.host(this.host).run(['kill', `-${name}`, String(this.#pid)]);
+  }
+
   /** Simulates a host failure: the engine sends no outdate notice, and its QEMU dies with it. */
   async kill(): Promise<void> {
     this.#client.close();
-    await this.#testbed.host(this.host).run(['kill', '-KILL', String(this.#pid)]);
+    await this.signal('KILL');
     await this.exited();
   }
 

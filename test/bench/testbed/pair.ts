@@ -75,11 +75,15 @@ export class Pair {
     this.#secondary = undefined;
   }
 
-  /** Lets the guest run unprotected after `killSecondary`. */
+  /** Lets the guest run unprotected once the secondary is killed or stopped. */
   async runUnprotected(): Promise<void> {
-    const { peer } = await this.#primary.reached('frozen');
+    const isAlone = async () => {
+      const { peer } = await this.#primary.status();
+      return (peer.silent || !peer.connected) && peer;
+    };
+    const peer = await waitFor('the loss of the secondary', isAlone, { timeout_ms: 30_000, interval_ms: 10 });
     this.#generation += 1;
-    // No fencing is needed, because the secondary has been killed.
+    // No fencing is needed, because nothing promotes this secondary.
     await this.#primary.control.enterSolo(this.#generation, peer.connections);
     await this.#primary.reached('solo');
   }
