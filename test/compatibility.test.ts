@@ -125,6 +125,7 @@ test('the node attributes and the fencing constraint keep their names', () => {
     protection: 'kemari-protection-vm1',
     replaced: 'kemari-replaced-vm1',
     settings: 'kemari-settings-vm1',
+    silent_link: 'kemari-silent-vm1',
     thaw: 'kemari-thaw-vm1',
     witness: 'kemari-witness-vm1',
     score: 'master-vm1',

@@ -172,6 +172,10 @@ export const limits = {
   clock_offset_s: 5,
   /** Interval for verifying that a node attribute still exists. The score is verified every second time. */
   verify_ms: 30_000,
+  /** The least silence after which an armed primary gives its sync link up. A hanging probe of the disks shows by then. */
+  link_loss_ms: 1_000,
+  /** A disk request that has waited this long postpones that decision. */
+  link_loss_disks_ms: 100,
   /** Time for a lost link to reconnect before the primary prepares to run unprotected. */
   reconnect_grace_ms: 300,
   /** Attempts, one per tick, to transfer the fencing constraint. The cluster may still be busy with the switchover. */

@@ -53,6 +53,8 @@ export const NODE_ATTRIBUTES = {
   clock: { name: 'kemari-clock-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
   /** The witness status and the ticket. See `state/witness-attribute.ts`. */
   witness: { name: 'kemari-witness-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
+  /** The generation of a replica whose sync link has fallen silent. Only a node with a witness sets it. */
+  silent_link: { name: 'kemari-silent-RESOURCE', write: 'private', lifetime: 'instance', is_restored: false },
   /** The node's disks at the first start. */
   candidate: { name: 'kemari-candidate-RESOURCE', write: 'private', lifetime: 'node', is_restored: true },
   /** The contents of forced-boot.json. */

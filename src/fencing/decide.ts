@@ -5,14 +5,14 @@ import { limits } from '../common/limits.js';
 import { mayHaveCopy } from './peer-state.js';
 import type { Evidence, EngineEvidence } from './evidence.js';
 import { manualConfirmation, whyFencingIsUnreliable, downReason } from './proof.js';
-import { grantHolder } from './witness-rules.js';
+import { grantHolder, hasOnlyLinkFailed } from './witness-rules.js';
 import { sameToken, type OutdateToken, type OutdateTokens } from './outdate-token.js';
 
 /**
  * The evidence that permits the guest to run unprotected (I2). These values appear in the log: `farewell` is an
- * outdate notice over the sync link, `said` is an acknowledged outdate request, and `witness` is a grant.
+ * outdate notice over the sync link, `said` is an acknowledged outdate request, and `witness` and `link` are grants.
  */
-export type SoloProof = 'farewell' | 'said' | 'fenced' | 'stopped' | 'witness';
+export type SoloProof = 'farewell' | 'said' | 'fenced' | 'stopped' | 'witness' | 'link';
 
 /**
  * The next step. Each step is one action, after which the caller collects new evidence. `decide` can therefore
@@ -48,6 +48,7 @@ const wait = (reason: string): Decision => ({ kind: 'wait', reason });
  *                            └── a later constraint of another node: give-up                  ▲
  *                       the secondary sent an outdate notice ─────────────────────────────────┘
  *   primary, protected: withdraw-request, remove-constraint; treated as frozen if the peer is unresponsive and fenced
+ *                       both nodes of an armed pair have lost the sync link: enter-solo
  *   secondary:          an outdate request is visible: acknowledge-outdate
  *                       the primary was fenced between its constraint and its request: take-over-constraint
  *                       the primary ended between its constraint and enter-solo: remove-constraint
@@ -60,6 +61,8 @@ export function decide(evidence: Evidence): Decision {
       return decideFrozen(evidence, engine);
     case 'protected':
       if (engine.silent && isPeerGone(evidence)) return decideFrozen(evidence, engine);
+      if (hasOnlyLinkFailed(evidence))
+        return { kind: 'enter-solo', generation: nextGeneration(evidence, engine), proof: 'link' };
       return decideProtected(evidence, engine);
     // Keep the outdate request until a new replica exists. The old one may return if a fencing confirmation was
     // wrong.
@@ -71,6 +74,11 @@ export function decide(evidence: Evidence): Decision {
   }
 }
 
+/** Never reuses a generation that a failed attempt has recorded. */
+function nextGeneration({ durable }: Evidence, engine: EngineEvidence): number {
+  return Math.max(engine.generation, durable.generation) + 1;
+}
+
 function decideFrozen(evidence: Evidence, engine: EngineEvidence): Decision {
   const { me, cluster, durable } = evidence;
   if (engine.connected && !engine.silent) return NOTHING;
@@ -79,8 +87,7 @@ function decideFrozen(evidence: Evidence, engine: EngineEvidence): Decision {
     return wait('the sync link is within its reconnect grace period');
   const unquorate = whyNoQuorum(evidence);
   if (unquorate !== undefined) return wait(unquorate);
-  // Never reuse a generation that a failed attempt has recorded.
-  const generation = Math.max(engine.generation, durable.generation) + 1;
+  const generation = nextGeneration(evidence, engine);
   if (hasOutdateNotice && durable.writable) {
     // The only replica's node persisted "outdated" before it sent the notice. No request or constraint is needed.
     return { kind: 'enter-solo', generation, proof: 'farewell' };
@@ -291,12 +298,12 @@ function decideOrphanedConstraint(
  * output in the new generation, because that required this node's acknowledgement.
  */
 function decideTakeOver(evidence: Evidence, engine: EngineEvidence): Decision | undefined {
-  const { me, cluster, quorate, durable } = evidence;
+  const { me, cluster, quorate } = evidence;
   const constraint = cluster?.constraint;
   if (!constraint || constraint.owner === me || !quorate || !cluster.quorate || cluster.target === undefined)
     return undefined;
   if (!mayTakeOver(evidence, cluster, engine, constraint)) return undefined;
-  const generation = Math.max(engine.generation, durable.generation) + 1;
+  const generation = nextGeneration(evidence, engine);
   return {
     kind: 'take-over-constraint',
     stale: constraint,

@@ -80,6 +80,8 @@ export interface Evidence {
   readonly outdate_notice: number | undefined;
   /** Present while this node needs a witness's grant to start a generation. See `arming.ts`. */
   readonly witness?: WitnessEvidence | undefined;
+  /** The secondary has reported over Corosync that it too hears nothing on the sync link. See `confirmLinkLoss`. */
+  readonly is_silence_mutual?: boolean;
   /** The resource may run in a cluster without fencing. */
   readonly allow_unfenced: boolean;
   /** A promotion is in progress, so this node's constraint is in use. */

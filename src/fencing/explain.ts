@@ -13,6 +13,7 @@ export const PROOFS: Readonly<Record<SoloProof, string>> = {
   fenced: 'the peer is fenced',
   stopped: 'the peer has stopped the resource',
   witness: 'the witness has lost the peer and granted the guest to this node',
+  link: 'both nodes have lost the sync link, and the witness has granted the guest to this node',
 };
 
 /** Formats the evidence for the operator, one fact per line. Pure. */

@@ -33,6 +33,7 @@ const BY_PROOF: Readonly<Record<SoloProof, Outcome>> = {
   farewell: 'outdated',
   said: 'outdated',
   witness: 'outdated',
+  link: 'outdated',
   fenced: 'gone',
   stopped: 'gone',
 };

@@ -14,6 +14,18 @@ export function mayContinueEarly({
 }
 
 /**
+ * Whether only the sync link has failed, so that the primary may ask for the grant although the witness hears both nodes.
+ * The grant would cost the guest if the cluster had split.
+ */
+export function hasOnlyLinkFailed(evidence: Evidence): boolean {
+  const { me, witness, cluster, quorate, is_silence_mutual } = evidence;
+  if (!is_silence_mutual || !witness || witness.refusal !== undefined || !mayContinueEarly(evidence))
+    return false;
+  const areOnline = [me, witness.peer].every((node) => cluster?.nodes.get(node)?.membership === 'online');
+  return areOnline && quorate && cluster?.quorate === true;
+}
+
+/**
  * The lost primary whose fencing the grant can replace in a promotion. Without acks it releases no new output, but it may
  * still write an acknowledged epoch to a shared disk.
  */

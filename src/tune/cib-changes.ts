@@ -27,7 +27,7 @@ export function witnessChange(vms: readonly (readonly [vm: VmSettings, hosts: re
     id: 'witness',
     summary: `Set witness=${[...values].join(' or ')} for ${idsOf(vms.map(([vm]) => vm))}`,
     benefit: "After a node failure, the witness's grant replaces the wait for the fencing.",
-    risk: 'If the witness and a node fail at the same time, the guest waits for one of them or for "kemari disarm". If a secondary stalls for a second, the guest is unprotected until a new initial sync has ended.',
+    risk: 'If the witness and a node fail at the same time, the guest waits for one of them or for "kemari disarm". If a secondary or a sync link stalls for a second, the guest is unprotected until a resync has ended.',
     other_resources: 'None.',
     commands: vms.flatMap(([vm, hosts]) => [
       // An armed pair keeps its ticket for as long as the parameter names the issuer.

@@ -19,7 +19,7 @@ const envelope = { v: v.literal(1), nonce: token };
 export const side = v.picklist(['primary', 'secondary']);
 export type Side = v.InferOutput<typeof side>;
 
-/** `early`: the grant is to replace the fencing. `proven`: the node already has proof that its peer is down. */
+/** `early`: the grant is to replace the fencing. `proven`: the peer is down, or only the sync link has failed. */
 const claim = v.picklist(['early', 'proven']);
 export type Claim = v.InferOutput<typeof claim>;
 

@@ -14,6 +14,7 @@ import {
   fenced,
   frozen,
   GENERATION,
+  online,
   replica,
   unclear,
 } from './evidence.js';
@@ -114,4 +115,34 @@ test.each<[string, Partial<Evidence>, boolean]>([
   ['the primary has rejoined', primaryIs({ ...unclear, membership: 'online', role: 'promoted' }), false],
 ])('whether a postponed promotion stays blocked if %s', (_, change, expected) => {
   expect(isStillBlocked(replica({ ...armed('n1'), ...primaryIs(lost), ...change }), 'vm1')).toBe(expected);
+});
+
+const nodes = (n1: NodeView, n2: NodeView) => ({
+  cluster: { ...cluster(), nodes: new Map(Object.entries({ n1, n2 })) },
+});
+const linkLost = (change: Partial<Evidence> = {}) =>
+  frozen({
+    ...{ ...armed('n2'), ...nodes(online, online), is_silence_mutual: true },
+    engine: engine({ state: 'protected', connected: true, silent: true }),
+    ...change,
+  });
+
+test('an armed primary continues with the grant if both nodes report a silent link', () => {
+  expect(decide(linkLost())).toEqual({ kind: 'enter-solo', generation: GENERATION + 1, proof: 'link' });
+});
+
+test.each<[string, Partial<Evidence>]>([
+  ['the secondary reports no silence', { is_silence_mutual: false }],
+  ['the pair is not armed', armed('n2', { is_armed: false })],
+  ['the witness would refuse', armed('n2', { refusal: 'no' })],
+  ['the primary may be fenced', nodes(unclear, online)],
+  ['the secondary has left the membership', nodes(online, lost)],
+  ['the node has no quorum', { quorate: false }],
+  ['the DC does not answer', { cluster: undefined }],
+  [
+    'its disks are unresponsive',
+    { engine: engine({ state: 'protected', silent: true, disks_stalled: true }) },
+  ],
+])('a primary with a silent link waits if %s', (_, change) => {
+  expect(decide(linkLost(change)).kind).toBe('wait');
 });

@@ -256,7 +256,8 @@ export class FencingCoordinator {
     const hasReplica = status?.role === 'secondary' && isComplete(status);
     const max_ms = hasReplica ? limits.cluster_tool_ms : limits.cluster_tool_max_ms;
     const snapshot = await queryCluster(this.#parts, watch, { dc_ms: limits.dc_initial_ms, max_ms });
-    const evidence = this.#evidence(status, snapshot);
+    const is_silence_mutual = await this.#witness.isSilenceMutual(status);
+    const evidence = { ...this.#evidence(status, snapshot), is_silence_mutual };
     const decision = decide(evidence);
     if (decision.kind === 'nothing') {
       // Cleanup requires quorum, so a check without quorum does not count.
@@ -361,7 +362,7 @@ export class FencingCoordinator {
     // A secondary that sends an outdate notice has not used the grant.
     await (solo.proof === 'farewell'
       ? run()
-      : this.#witness.tickets.withGrant(isEarly ? 'early' : 'proven', run));
+      : this.#witness.tickets.withGrant(isEarly ? 'early' : 'proven', run, isEarly || solo.proof === 'link'));
     if (isEarly) this.#parts.store.holdCibWrites(limits.cib_hold_detection_ms);
     if (!this.#parts.store.isIn('demote')) await this.#state.refresh();
   }

@@ -25,6 +25,7 @@ export function desiredAttributes(model: Model, score: string | null, now: numbe
     cause: isActive(model) ? model.cause : model.cause && null,
     hazards: isActive(model) ? model.hazards : model.hazards && null,
     protection: isHeld ? undefined : protection,
+    silent_link: witness === undefined ? undefined : silentLink(model),
     ...{ last_failure, replaced, witness, advice, candidate, forced_boot, settings },
   };
   // state.json may still change, so the stop action publishes the node state afterwards.
@@ -51,6 +52,12 @@ export function desiredAttributes(model: Model, score: string | null, now: numbe
     }),
     ...reports,
   };
+}
+
+function silentLink(model: Model): string | null {
+  const engine = model.observation?.engine;
+  const isSilent = isActive(model) && engine?.state === 'in-sync' && engine.peer.silent;
+  return isSilent ? String(engine.generation) : null;
 }
 
 function desiredScore(

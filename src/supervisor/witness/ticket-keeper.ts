@@ -51,12 +51,13 @@ export class TicketKeeper {
 
   /**
    * Runs `start`, which starts a generation. A bound node first obtains the grant.
+   * @param isOnlyProof the node has no other proof, so it must be armed
    * @throws AgentError unavailable: this node does not have the grant
    */
-  withGrant(claim: Claim, start: () => Promise<void>): Promise<void> {
+  withGrant(claim: Claim, start: () => Promise<void>, isOnlyProof = claim === 'early'): Promise<void> {
     return this.#queue.run(async () => {
       const [own, heartbeat] = [this.#own, this.#heartbeat];
-      if (claim === 'early' && own?.stage !== 'armed')
+      if (isOnlyProof && own?.stage !== 'armed')
         throw new AgentError('unavailable', 'the pair is no longer armed');
       if (own && heartbeat && isBound(own) && !(await heartbeat.claim(claim)))
         throw new AgentError(

@@ -5,11 +5,13 @@ import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { isBound, partnerOf } from '../../fencing/arming.js';
 import type { Evidence } from '../../fencing/evidence.js';
 import type { ClusterView } from '../../pacemaker/cluster-view.js';
-import { clusterView } from '../../pacemaker/dc-query.js';
+import { checkNodeResponds, clusterView } from '../../pacemaker/dc-query.js';
 import type { ParameterValues } from '../../pacemaker/parameters.js';
+import { fencingRecords } from '../../pacemaker/tools.js';
 import { witnessLimits } from '../../witness/limits.js';
 import type { ResourceState } from '../instance/resource-state.js';
 import { Armer } from './armer.js';
+import { confirmLinkLoss } from './confirm-link-loss.js';
 import { whyNotDisarm } from './decide-disarm.js';
 import { TicketKeeper } from './ticket-keeper.js';
 import { TieBreak } from './tie-break.js';
@@ -101,6 +103,19 @@ export class WitnessCoordinator {
       refusal,
       has_shared_disks: this.#parts.launch.shared_disks.length > 0,
     };
+  }
+
+  /** See {@link confirmLinkLoss}. A demote may have offered the guest, so it never leads to this grant. */
+  async isSilenceMutual(engine: EngineStatus | undefined): Promise<boolean> {
+    const [{ own }, { launch, store, cluster }] = [this.tickets, this.#parts];
+    const isSilent = engine?.state === 'protected' && engine.peer.silent;
+    if (!isSilent || own?.stage !== 'armed' || this.#isPeerSuspect || store.isIn('demote')) return false;
+    return await confirmLinkLoss(engine.generation, {
+      report: async () => (await cluster.attribute('silent_link')).get(own.peer),
+      ping: () => checkNodeResponds(own.peer),
+      awaitsFencing: async () => (await fencingRecords()).get(launch.node)?.status === 'pending',
+      engine: () => this.#state.engineStatus(),
+    });
   }
 
   /** True for a limited time after the witness has stopped hearing the peer, unless it has granted the ticket. */

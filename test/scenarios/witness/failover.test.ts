@@ -70,6 +70,25 @@ test('a secondary that was only cut off for a moment discards its replica', asyn
   expect((await guest.armed()).primary).toBe(primary);
 });
 
+test('the primary continues with the grant when the sync link fails, and then sends only the changed pages', async () => {
+  const { primary, secondary } = await guest.armed();
+  const [traffic, before, fenced] = [
+    await startTraffic(guest),
+    await count('"proof":"link"'),
+    await fencings(),
+  ];
+  await guest.lab.power.cut(secondary, 'sync');
+  await guest.state(primary, ['solo']);
+  await traffic.answered(100);
+  expect(await count('"proof":"link"')).toBe(before + 1);
+  await guest.state(secondary, ['empty']);
+  await guest.lab.power.uncut(secondary, 'sync');
+  expect((await guest.armed()).primary).toBe(primary);
+  expect(await fencings()).toBe(fenced);
+  const log = await guest.lab.node(primary).run(['cat', `/var/log/kemari/${RESOURCE}.engine.log`]);
+  expect(log.match(/"has_base":\w+/g)?.at(-1)).toBe('"has_base":true');
+});
+
 test('a restart of the witness or of a supervisor does not disturb the guest', async () => {
   const { primary, secondary } = await guest.armed();
   const [{ generation }, before] = [await guest.engine(primary), await count('armed with the witness')];

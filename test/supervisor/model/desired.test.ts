@@ -85,3 +85,14 @@ test('a stop deletes the attributes of the instance, but leaves the witness repo
   );
   expect(remaining.map(([key]) => key)).toEqual(['witness']);
 });
+
+test('only a replica with a witness reports a silent link, until it stops', () => {
+  const reportOf = (state: EngineState, silent: boolean, change: Partial<Model> = { witness: '{}' }) => {
+    const engine = { state, generation: 3, peer: { silent } } as EngineStatus;
+    return desiredAttributes(model(state, change, { engine }), null, 1).silent_link;
+  };
+  expect(reportOf('in-sync', true)).toBe('3');
+  expect([reportOf('in-sync', false), reportOf('protected', true)]).toEqual([null, null]);
+  expect(reportOf('in-sync', true, { witness: null, phase: 'stopping' })).toBeNull();
+  expect(reportOf('in-sync', true, {})).toBeUndefined();
+});

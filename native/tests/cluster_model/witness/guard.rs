@@ -8,6 +8,8 @@ pub enum Guard {
     ProofIsNoGrant,
     /// The witness grants an early claim only if it does not hear the other node.
     WitnessWaitsForSilence,
+    /// After the loss of the sync link alone, a primary that is about to be fenced claims no grant.
+    LinkLossNeedsNoFencing,
     /// The witness's machine holds the third vote.
     WitnessHoldsVote,
     /// The quorum device prefers a node that has the grant, if it reaches both.

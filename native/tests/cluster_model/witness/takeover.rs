@@ -98,7 +98,13 @@ impl Pair {
         }
         let is_repeated = state.ticket_of(node) == Some(Ticket::granted_to(node));
         let is_peer_heard = state.is_heard(other(node), host.record?.ticket);
-        require(is_repeated || !is_peer_heard || !self.has_guard(Guard::WitnessWaitsForSilence))?;
+        // The secondary reports over Corosync that the sync link is silent.
+        let has_only_link_failed = host.role == Role::Primary
+            && state.hosts[other(node)].role == Role::Replica
+            && (!host.is_to_be_fenced || !self.has_guard(Guard::LinkLossNeedsNoFencing))
+            && state.are_together();
+        let is_due = is_repeated || !is_peer_heard || has_only_link_failed;
+        require(is_due || !self.has_guard(Guard::WitnessWaitsForSilence))?;
         state.claim(node)
     }
 

@@ -39,6 +39,12 @@ fn witness_must_not_grant_while_it_hears_both_nodes() {
 }
 
 #[test]
+fn primary_that_awaits_its_fencing_must_not_claim_after_a_link_loss() {
+    let pair = in_order(&[Fault::CutBothLinks]);
+    assert_needed(&[Guard::LinkLossNeedsNoFencing], pair, GUEST_SURVIVES);
+}
+
+#[test]
 fn witness_must_hold_the_third_vote() {
     let pair = in_order(&[Fault::Isolate]);
     assert_needed(&[Guard::WitnessHoldsVote], pair, GUEST_SURVIVES);
