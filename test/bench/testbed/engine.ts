@@ -49,9 +49,19 @@ export class BenchEngine {
   readonly #testbed: Testbed;
   readonly #pid: number;
   readonly #log: string;
+  /** Resumes the engine's parent, nsenter, which stops itself when its child is stopped. */
+  readonly #resumeParent: () => void;
   readonly #client: EngineClient;
 
-  private constructor(host: string, testbed: Testbed, pid: number, log: string, client: EngineClient) {
+  private constructor(
+    host: string,
+    testbed: Testbed,
+    pid: number,
+    log: string,
+    client: EngineClient,
+    resumeParent: () => void,
+  ) {
+    this.#resumeParent = resumeParent;
     this.host = host;
     this.#testbed = testbed;
     this.#pid = pid;
@@ -89,7 +99,9 @@ export class BenchEngine {
           ended ? Promise.reject(new Error('the engine exited')) : EngineClient.open(spec.control_socket),
         { timeout_ms: START_TIMEOUT_MS, interval_ms: 20 * SLOWDOWN },
       );
-      return new BenchEngine(host, testbed, Number(await readFile(pidFile, 'utf8')), log, client);
+      return new BenchEngine(host, testbed, Number(await readFile(pidFile, 'utf8')), log, client, () =>
+        child.kill('SIGCONT'),
+      );
     } catch (error) {
       const lastLine = (await readFile(log, 'utf8').catch(() => '')).trim().split('\n').at(-1);
       throw new Error(`the engine on ${host} did not start: ${lastLine ?? ''}`, { cause: error });
@@ -150,6 +162,7 @@ export class BenchEngine {
 
   async signal(name: 'STOP' | 'CONT' | 'KILL'): Promise<void> {
     await this.#testbed.host(this.host).run(['kill', `-${name}`, String(this.#pid)]);
+    if (name !== 'STOP') this.#resumeParent();
   }
 
   /** Simulates a host failure: the engine sends no outdate notice, and its QEMU dies with it. */
