@@ -5,6 +5,7 @@ use super::switchover::fault_free;
 use super::{Scenario, State, Violation};
 use crate::fault::{Fault, INJECTED};
 use crate::limits::BASE_HOLDER_WAIT;
+use crate::simulation::node::Node;
 
 const EPISODES: usize = 4;
 /// Rounds in which an episode waits for a state. An earlier fault may have ended the guest.
@@ -86,7 +87,7 @@ fn is_spare_chosen(seed: u64) -> Option<bool> {
     let mut scenario = fault_free(seed);
     let secondary = |scenario: &Scenario| {
         let mut nodes = scenario.cluster.nodes.iter().flatten();
-        nodes.position(|node| node.is_connected_secondary())
+        nodes.position(Node::is_connected_secondary)
     };
     scenario
         .await_state(State::Protected)

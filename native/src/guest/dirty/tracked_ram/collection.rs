@@ -82,6 +82,8 @@ impl TrackedRam {
                 self.hotness.written(written.clone());
                 match (scanner.rearm, purpose) {
                     (Rearm::Atomically, Purpose::Capture) => {
+                        // The transition of the chunk may have found the same writes.
+                        self.dirty.remove(written.clone());
                         self.write_faults.add(written.len());
                         pages.insert(written);
                     }
