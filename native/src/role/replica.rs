@@ -1,5 +1,6 @@
 //! The replica's state other than guest RAM. It does not survive an engine restart.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -73,6 +74,8 @@ pub struct Replica {
     pub inputs: [PacketLog; 2],
     /// Bytes of RAM received in the initial sync.
     pub sync_bytes: u64,
+    /// Bytes of RAM that nothing has written. The range holds only in the initial sync, when no guest runs on this RAM.
+    pub untouched: Range<usize>,
     /// The outdated replica whose RAM is still intact. It can never resume, but it shortens the next initial sync.
     pub base: Option<ReplicaHeld>,
 }
@@ -156,12 +159,27 @@ impl Replica {
         self.sync_bytes += runs.pages() * PAGE_BYTES as u64;
         for run in runs {
             let offset = offset_of(run.first_page);
+            let end = offset + run.pages as usize * PAGE_BYTES;
             match run.content {
-                Content::Raw(bytes) => ram.write_through(offset, bytes),
-                Content::Zero => ram.zero_through(offset, run.pages as usize * PAGE_BYTES),
+                Content::Raw(bytes) => {
+                    ram.write_through(offset, bytes);
+                    self.untouched.start = self.untouched.start.max(end);
+                }
+                Content::Zero => self.zero(ram, offset..end),
             }
         }
         Ok(())
+    }
+
+    /// Zeroes `bytes` in an initial sync. A search for touched RAM passes many runs, so they share its result.
+    fn zero(&mut self, ram: &mut impl Ram, bytes: Range<usize>) {
+        if !self.untouched.contains(&bytes.start) {
+            self.untouched = bytes.start..ram.next_touched(bytes.start);
+        }
+        let from = self.untouched.end;
+        if from < bytes.end {
+            ram.zero_through(from, bytes.end - from);
+        }
     }
 
     /// Whether the replica matches a delta base that the primary used.
@@ -243,6 +261,7 @@ fn write(ram: &mut impl Ram, first_page: u64, pages: u32, content: Content<'_>) 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sys::memory::{MemoryFile, SharedMapping};
 
     fn noted(state: ReplicaState) -> Vec<u8> {
         let mut replica = Replica {
@@ -276,6 +295,37 @@ mod tests {
         assert!(replica.held().is_some());
         replica.discard();
         assert_eq!(replica.held(), None);
+    }
+
+    #[test]
+    fn zero_pages_of_a_sync_replace_data_and_leave_untouched_ram_alone() {
+        const PAGES: usize = 2048;
+        let file = MemoryFile::create("replica", PAGES * PAGE_BYTES).expect("memfd");
+        file.reserve().expect("reserve");
+        let mut ram = SharedMapping::new(&file).expect("map");
+        let mut replica = Replica::default();
+        let mut send = |ram: &mut SharedMapping, pages: Range<usize>, byte: u8| {
+            let header = [
+                &1_u32.to_le_bytes()[..],
+                &(pages.start as u64).to_le_bytes(),
+                &u32::try_from(pages.len()).expect("few").to_le_bytes(),
+                &u32::from(byte == 0).to_le_bytes(),
+            ];
+            let mut payload = header.concat();
+            if byte != 0 {
+                payload.resize(payload.len() + pages.len() * PAGE_BYTES, byte);
+            }
+            (replica.apply_sync_pages(ram, &payload, PAGES as u64)).expect("valid pages");
+        };
+        // A base holds this page.
+        ram.copy_in(1030 * PAGE_BYTES, &[7; PAGE_BYTES]);
+        send(&mut ram, 0..8, 0);
+        assert_eq!(ram.next_touched(0) / PAGE_BYTES / 512, 2);
+        // The guest fills a page in the range that is known to be untouched, and zeroes it again.
+        send(&mut ram, 9..10, 7);
+        send(&mut ram, 8..12, 0);
+        send(&mut ram, 1020..1040, 0);
+        assert!(!ram.differs(0, &vec![0; PAGES * PAGE_BYTES]));
     }
 
     /// A stub for tests that do not access RAM.
