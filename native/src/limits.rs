@@ -175,6 +175,8 @@ pub const VCPU_STOP_TIME: Duration = Duration::from_micros(600);
 pub const DISK_FAILOVER_WAIT: Duration = Duration::from_secs(5);
 /// The least time between the starts of two such waits, so that a bad disk does not stall a guest that cannot fail over.
 pub const DISK_FAILOVER_WAIT_INTERVAL: Duration = Duration::from_mins(1);
+/// The limit of each request that `rbd` sends to Ceph before a promotion.
+pub const RBD_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Grace period between SIGINT and SIGKILL for a storage daemon.
 pub const STORAGE_DAEMON_END: Duration = Duration::from_secs(10);
 /// Read size during a disk resync.

@@ -34,6 +34,7 @@ Recommends:     iputils
 Recommends:     logrotate
 Recommends:     nftables
 Recommends:     (pcs or crmsh)
+Suggests:       ceph-common
 Suggests:       edk2-ovmf
 Suggests:       libvirt-client
 Suggests:       qemu-kvm-block-rbd

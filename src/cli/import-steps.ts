@@ -61,14 +61,6 @@ async function adviceFor(disk: Disk, storage: Storage): Promise<string> {
   }
 }
 
-function lockAdviceFor({ source, read_only }: Disk): string[] {
-  if (source.kind !== 'rbd' || read_only) return [];
-  const image = [source.pool, source.namespace, source.image].filter((part) => part !== undefined).join('/');
-  return [
-    `Ceph's exclusive lock delays a failover by 30 s. If rbd info lists it, run: rbd feature disable ${shellWord(image)} fast-diff object-map exclusive-lock`,
-  ];
-}
-
 function leaveLibvirt({ name }: Vm, hadTpm: boolean): string[] {
   return [
     'Shut the VM down, and delete its VirtualDomain resource if it has one.',
@@ -117,7 +109,9 @@ export async function nextSteps({
   ]);
   return [
     ...(await Promise.all(disks.map(({ disk, storage }) => adviceFor(disk, storage)))),
-    ...vm.disks.flatMap(lockAdviceFor),
+    ...(vm.disks.some(({ source, read_only }) => source.kind === 'rbd' && !read_only)
+      ? ["Both nodes need the rbd command (ceph-common). Without it, Ceph's lock delays a failover by 30 s."]
+      : []),
     ...[...files].filter((file) => file !== undefined).map((file) => `Both nodes need an identical ${file}.`),
     ...(vm.tpm
       ? [

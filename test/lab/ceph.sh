@@ -22,6 +22,8 @@ cat >"$CEPH_CONF" <<-END
 	osd pool default size = 1
 	mon allow pool size one = true
 	osd crush chooseleaf type = 0
+	# A dead client's lock outlasts every test, instead of 30 s.
+	osd client watch timeout = 3600
 END
 ceph-authtool --create-keyring "$folder/keyring" --gen-key --name mon. --cap mon 'allow *'
 ceph-authtool "$folder/keyring" --gen-key --name client.admin --cap mon 'allow *' --cap osd 'allow *'
@@ -35,6 +37,6 @@ ceph-osd --id 0 --mkfs --osd-uuid "$uuid"
 ceph-osd --id 0
 ceph osd pool create rbd 8
 rbd pool init rbd
-# Omit exclusive-lock: the new primary would wait 30 s for the failed host's lock to expire.
+# Omit exclusive-lock: this image is for qemu-nbd, behind which Kemari cannot break a lock.
 rbd create "$image" --size "$size" --image-feature layering
 ceph auth get-or-create client.kemari mon 'profile rbd' osd 'profile rbd pool=rbd' >>"$folder/keyring"

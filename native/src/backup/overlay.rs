@@ -30,6 +30,7 @@ impl Overlay {
         let image = Image {
             name: path.display().to_string(),
             file: Some(path.to_owned()),
+            rbd: None,
             program: self.storage_daemon.clone(),
             preload: self.preload.clone(),
             folder: self.folder.clone(),

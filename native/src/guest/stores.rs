@@ -136,6 +136,10 @@ fn locate(spec: &Spec, disk: &Disk) -> Location {
             Location::Image(Image {
                 name: disk.source.to_string(),
                 file,
+                rbd: match &disk.source {
+                    DiskSource::Rbd(source) => Some(Box::new(source.clone())),
+                    _ => None,
+                },
                 program: spec.machine.storage_daemon.clone(),
                 preload: spec.preload.clone(),
                 folder: spec.runtime_dir.clone(),

@@ -36,7 +36,7 @@ beforeAll(async () => {
       value: Buffer.from(key, 'base64'),
     },
   ]);
-  expect(report).toContain('rbd feature disable rbd/locked');
+  expect(report).toContain('Both nodes need the rbd command');
   await guest.lab.node('n1').run(createCommand(RESOURCE));
 });
 useProtectedGuest(() => guest);
@@ -53,6 +53,10 @@ test('a guest on an RBD source loses no writes in a failover and a switchover', 
   await guest.promotedOn(former, WAIT.timeout_ms);
   await verifier.waitForEntries(50);
   await verifier.close();
+  // The failover has broken one lock. The switchover has found none.
+  expect((await shell('n3', 'ceph --conf /srv/ceph/ceph.conf osd blocklist ls')).split('\n')).toEqual([
+    expect.stringContaining(`${nodeAddress('sync', guest.lab.nodes.indexOf(former) + 1)}:`),
+  ]);
   const visible = await shell(
     former,
     'cat /proc/[0-9]*/cmdline /var/log/kemari/* /run/kemari/*/*.json; cibadmin -Q',

@@ -23,6 +23,7 @@ use super::backing::{Allocation, Backing};
 use super::daemon_process::Process;
 use crate::disk::nbd::{BlockStatus, Client, Export, Run};
 use crate::limits::DISK_WORKERS;
+use crate::spec::RbdSource;
 use crate::sys::process::{Confinement, Files};
 
 /// From this length on, a range is checked for holes before it is zeroed. Zeroing a hole in a qcow2 image allocates metadata.
@@ -38,6 +39,8 @@ pub struct Image {
     pub name: String,
     /// The path of the image, unless it is a network export.
     pub file: Option<PathBuf>,
+    /// The source, if it is a Ceph image.
+    pub rbd: Option<Box<RbdSource>>,
     /// The daemon's executable.
     pub program: PathBuf,
     /// The preload library, which drops the daemon's privileges.

@@ -13,6 +13,7 @@ use super::buffer::Buffer;
 use super::daemon::{Access, Daemon, Image};
 use super::identity::{is_remote, sysfs_dir};
 use super::luks;
+use super::rbd_lock;
 use super::store_error::StoreError;
 
 /// The minimum block size.
@@ -44,6 +45,16 @@ impl Location {
             Self::Image(image) => image.file.as_deref(),
         }
     }
+
+    /// Breaks a lock that the storage server keeps for a failed host.
+    pub(super) fn break_lock(&self) {
+        if let Self::Image(image) = self
+            && let Some(source) = &image.rbd
+        {
+            rbd_lock::break_lock(source, &image.name);
+        }
+    }
+
     /// Returns the size and block size without keeping the backend open. An image needs a short-lived storage daemon.
     ///
     /// # Errors

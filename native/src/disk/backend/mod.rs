@@ -12,6 +12,7 @@ pub mod location;
 pub mod lock;
 mod luks;
 mod pool;
+mod rbd_lock;
 pub mod sparse;
 pub mod store;
 pub mod store_error;

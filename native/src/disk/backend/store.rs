@@ -270,6 +270,9 @@ impl Store {
             store: store(),
             user,
         })?;
+        if others == OtherHolders::Gone && !self.read_only && self.marks.is_none() {
+            self.place.break_lock();
+        }
         let (backing, bytes) = self.place.open(self.read_only).map_err(failed)?;
         self.verify_identity()?;
         // A backend may be larger than the guest's disk. A replica that has missed a resize grows when its resync begins.
