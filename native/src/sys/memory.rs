@@ -147,7 +147,9 @@ impl SharedMapping {
     pub fn copy_out(&self, offset: usize, into: &mut [u8]) {
         self.check(offset, into.len());
         // A fault on an untouched page clears it first, which costs ten times as much as pread(2).
-        if into.len() >= BULK_BYTES && !self.is_resident(offset) && self.read_through(offset, into)
+        if into.len() >= BULK_BYTES
+            && !self.is_resident(offset)
+            && (self.copy_untouched(offset, into) || self.read_through(offset, into))
         {
             return;
         }
@@ -173,6 +175,19 @@ impl SharedMapping {
         let result =
             unsafe { libc::mincore(self.start.as_ptr().add(page).cast(), 1, &raw mut state) };
         result != 0 || state & 1 == 1
+    }
+
+    /// Copies a range that holds data at most in its last page, at half the cost of pread(2). Returns false for any other.
+    fn copy_untouched(&self, offset: usize, into: &mut [u8]) -> bool {
+        let (head, last_page) = into.split_at_mut(into.len() - PAGE_BYTES);
+        let end = offset + head.len();
+        // This touches the page, which ends the search.
+        self.copy_out(end, last_page);
+        let is_untouched = self.seek_data(offset) >= end;
+        if is_untouched {
+            head.fill(0);
+        }
+        is_untouched
     }
 
     /// Copies with pread(2), which leaves untouched pages as they are. Returns false unless it has filled `into`.
@@ -250,6 +265,10 @@ impl SharedMapping {
         if offset + SEARCH_BYTES < self.bytes() {
             self.copy_out(offset + SEARCH_BYTES, std::hint::black_box(&mut [0]));
         }
+        self.seek_data(offset)
+    }
+
+    fn seek_data(&self, offset: usize) -> usize {
         match rustix::fs::seek(&self.file, SeekFrom::Data(offset as u64)) {
             Ok(found) => usize::try_from(found).unwrap_or(offset),
             Err(rustix::io::Errno::NXIO) => self.bytes(),

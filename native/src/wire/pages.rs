@@ -189,17 +189,10 @@ fn entry(table: &mut Cursor<'_>) -> Option<(u64, u32, u32)> {
     Some((table.u64()?, table.u32()?, table.u32()?))
 }
 
-/// Whether a page is all zeros. Returns at the first nonzero block.
+/// Whether a page is all zeros. The C library's vectorized `memcmp` returns at the first difference.
 pub(super) fn is_zero(page: &[u8]) -> bool {
-    let (blocks, rest) = page.as_chunks::<128>();
-    debug_assert!(rest.is_empty(), "a page is a multiple of 128 bytes");
-    blocks.iter().all(|block| {
-        let (words, _) = block.as_chunks::<8>();
-        words
-            .iter()
-            .fold(0, |all, word| all | u64::from_ne_bytes(*word))
-            == 0
-    })
+    static ZEROS: [u8; PAGE_BYTES] = [0; PAGE_BYTES];
+    page == ZEROS
 }
 
 #[cfg(test)]

@@ -42,6 +42,21 @@ fn bulk_reads_and_zeroing_leave_untouched_pages_untouched() {
 }
 
 #[test]
+fn a_bulk_read_finds_a_single_byte_in_untouched_ram() {
+    let last_page = BULK_BYTES - PAGE_BYTES;
+    for data in [0, PAGE_BYTES, last_page - 1, last_page, BULK_BYTES - 1] {
+        let file = MemoryFile::create("test", 2 * BULK_BYTES).expect("memfd");
+        file.reserve().expect("reserve");
+        let mut mapping = SharedMapping::new(&file).expect("map");
+        mapping.copy_in(data, &[7]);
+        let mut read = vec![1; BULK_BYTES];
+        mapping.copy_out(0, &mut read);
+        let found = read.iter().enumerate().filter(|(_, byte)| **byte != 0);
+        assert_eq!(found.collect::<Vec<_>>(), [(data, &7)]);
+    }
+}
+
+#[test]
 fn the_search_for_data_is_bounded() {
     let file = MemoryFile::create("test", 2 * SEARCH_BYTES).expect("memfd");
     let mapping = SharedMapping::new(&file).expect("map");
