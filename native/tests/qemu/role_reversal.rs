@@ -59,6 +59,29 @@ fn role_reversal_keeps_the_guest_protected_without_a_resync() {
 }
 
 #[test]
+fn a_switchover_completes_if_its_generation_is_already_in_use() {
+    in_guest_lab(|lab| {
+        let specs = specs(lab);
+        let Pair {
+            first,
+            second,
+            mut traffic,
+        } = Pair::start(&specs[0], &specs[1]);
+        // A primary that loses the link during the demotion begins the generation that the command names.
+        let generation = first.status()["generation"].clone();
+        let demote =
+            json!({"command": "demote", "timeout_ms": 60_000, "swap_generation": generation});
+        let reply = first.command(demote).expect("demote");
+        assert_eq!(reply["demoted"], "handed-over");
+        second.promote("hot", 2).expect("hot");
+        traffic.wait_progress(100);
+        traffic.finish();
+        first.stop();
+        second.stop();
+    });
+}
+
+#[test]
 fn source_resumes_the_guest_if_the_target_dies_before_promotion() {
     in_guest_lab(|lab| {
         let specs = specs(lab);

@@ -30,7 +30,10 @@ impl<P: Ports> Primary<P> {
         }
         let (may_replace, gets_all_writes) =
             (self.may_replace_link(), self.replicates_all_writes());
-        (self.peer).dial_if_due(engine, &self.guest, &self.output, may_replace);
+        // The target would take a new connection as proof that the guest still runs here.
+        if !self.is_offered() {
+            (self.peer).dial_if_due(engine, &self.guest, &self.output, may_replace);
+        }
         self.peer.send_changes(&self.guest, gets_all_writes);
         Ok(())
     }

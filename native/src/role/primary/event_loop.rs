@@ -277,6 +277,7 @@ impl<P: Ports> Primary<P> {
                 return self.advance_demotion(engine);
             }
             Action::HandOver => {
+                debug_assert!(peer.link().is_some() || !peer.is_dialing());
                 let retained =
                     demotion.hand_over(engine, guest, output, peer, staging.device_state());
                 self.forwarding_until = retained.is_none().then(|| engine.now() + FORWARD_TIMEOUT);

@@ -96,6 +96,10 @@ impl<P: Ports> RoleReversal<P> {
         match std::mem::replace(self, Self::Off) {
             // Tracking by comparison already keeps a copy of RAM, which leaves no memory for another.
             Self::Wanted { .. } if !guest.vm.tracks_without_full_capture() => {}
+            // The target accepts only a generation above that of its replica.
+            Self::Wanted { generation } if generation <= guest.generation() => {
+                return Err("the guest ran unprotected during the switchover".to_owned());
+            }
             // The test restore covered only one direction. With different kernels or QEMU builds, the reverse needs its own.
             Self::Wanted { .. } if may_start && peer.kernel() != Some(engine.kernel.as_str()) => {
                 let why = "the hosts run different kernels or QEMU builds, so the replica needs a test restore";
