@@ -75,6 +75,8 @@ async function underLoad(testbed: Testbed, pair: Pair, count: number) {
     const full = await fullSync(pair);
     await sleep(PROTECTED_MS);
     const steady = { from_ms: full.to_ms, to_ms: Date.now() };
+    // Otherwise the next stall would overlap that period, and lower its rate.
+    await sleep(STALL_MS);
     const short = await resync(pair);
     await sleep(STALL_MS);
     await endProtection(pair);
