@@ -84,7 +84,7 @@ fn forward_data(primary: &Endpoint, mut secondary: &Endpoint, shared: &Shared) -
         shared.wait_while_stalled();
         match frame.kind {
             SYNC_BEGIN => shared.lock().initial_syncs += 1,
-            HEARTBEAT => shared.lock().heartbeats += 1,
+            HEARTBEAT if !frame.is_prompt() => shared.lock().heartbeats += 1,
             OUTPUTS if frame.is_plain() => {
                 let payload = &frame.bytes[HEADER_BYTES..];
                 shared.lock().outputs.sent(frame.epoch, payload);
@@ -153,7 +153,7 @@ fn forward_replies(
                 (state.last_ack, state.acks) = (frame.epoch, state.acks + 1);
                 state.outputs.acked(frame.epoch);
             }
-            HEARTBEAT => state.heartbeats += 1,
+            HEARTBEAT if !frame.is_prompt() => state.heartbeats += 1,
             _ => {}
         }
     }

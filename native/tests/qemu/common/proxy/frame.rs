@@ -54,6 +54,12 @@ impl Frame {
         self.bytes.extend(payload);
     }
 
+    /// Whether a heartbeat is a prompt or its answer. A late ack causes them, so their number depends on the machine's load.
+    pub(super) fn is_prompt(&self) -> bool {
+        let generation = u64::from_le_bytes(field(&self.bytes, 16));
+        (generation == 0) != (self.epoch == 0)
+    }
+
     /// Whether the payload is uncompressed.
     pub(super) fn is_plain(&self) -> bool {
         u32::from_le_bytes(field(&self.bytes, 8)) == 0

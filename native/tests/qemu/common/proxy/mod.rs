@@ -151,7 +151,7 @@ impl Proxy {
         (state.stalled, state.closed) = (true, true);
     }
 
-    /// Heartbeats forwarded in both directions.
+    /// Heartbeats forwarded in both directions, without prompts and their answers.
     pub fn heartbeats(&self) -> usize {
         self.shared.lock().heartbeats
     }
