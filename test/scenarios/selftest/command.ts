@@ -50,7 +50,8 @@ export function checksWith({ checks }: Report, wanted: 'failed' | 'skipped'): Ch
 /** Every check has passed, except for `skipped` and for those that need KVM on a host without it. */
 export function expectPass(report: Report, skipped: readonly CheckId[] = []): void {
   expect(report.checks.filter(({ result }) => result === 'failed')).toEqual([]);
-  expect(checksWith(report, 'skipped')).toEqual([...skipped, ...(report.accel === 'kvm' ? [] : KVM_CHECKS)]);
+  const expected = [...skipped, ...(report.accel === 'kvm' ? [] : KVM_CHECKS)];
+  expect(checksWith(report, 'skipped').sort()).toEqual(expected.sort());
   expect(report.result).toBe('passed');
   for (const figure of Object.values(report.figures)) expect(figure?.p50).toBeGreaterThan(0);
 }

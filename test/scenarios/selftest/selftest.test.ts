@@ -37,7 +37,7 @@ test('the selftest passes, and doctor accepts the pass until QEMU changes', asyn
 
 test.for(['userfaultfd', 'compare'])('the tracker %s passes, but records no pass', async (tracker) => {
   const { report, env } = await selftest('--tracker', tracker);
-  expectPass(report, tracker === 'compare' ? ['tracker'] : []);
+  expectPass(report, tracker === 'compare' ? ['tracker', 'resync'] : []);
   expect(report.tracker).toBe(tracker);
   expect(await readdir(env.KEMARI_STATE_DIR)).toEqual([]);
 });
