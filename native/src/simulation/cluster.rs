@@ -427,11 +427,12 @@ impl Cluster {
         if let Some(node) = self.parked {
             return self.promote(node, PromoteMode::Hot);
         }
-        let is_newest = |node: &Option<Node>| {
-            let generation = node.as_ref().and_then(Node::replica_generation);
-            generation.is_some_and(|generation| generation >= self.begun)
-        };
-        if let Some(node) = self.nodes.iter().position(is_newest) {
+        let current = self.nodes.iter().flatten().filter_map(|node| {
+            let generation = node.replica_generation()?;
+            (generation >= self.begun).then_some((generation, node.number))
+        });
+        // The source of a role reversal has the later generation. It waits while its target has a copy, as in `mayRunOn`.
+        if let Some((_, node)) = current.min() {
             return self.promote(node, PromoteMode::Hot);
         }
         let up: Vec<usize> = (0..self.world.nodes)
