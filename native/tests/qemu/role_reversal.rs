@@ -1,11 +1,12 @@
 //! Switchover with role reversal: the old primary keeps its RAM as the new replica.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
+use crate::common::client::Traffic;
 use crate::common::client::guest_command;
 use crate::common::engine::{Engine, spec};
-use crate::common::in_guest_lab;
 use crate::common::pair::Pair;
+use crate::common::{Lab, in_guest_lab};
 
 /// Demotes `from`, which keeps the guest as the replica of this generation.
 fn swap(from: &Engine, to: &Engine, generation: u64) {
@@ -18,19 +19,15 @@ fn swap(from: &Engine, to: &Engine, generation: u64) {
     assert_eq!(given["swap_generation"], generation, "{given}");
 }
 
-fn specs(lab: &crate::common::Lab) -> [Value; 2] {
-    [spec(lab, 1), spec(lab, 2)]
+fn start(lab: &Lab) -> (Engine, Engine, Traffic) {
+    let pair = Pair::start(&spec(lab, 1), &spec(lab, 2));
+    (pair.first, pair.second, pair.traffic)
 }
 
 #[test]
 fn role_reversal_keeps_the_guest_protected_without_a_resync() {
     in_guest_lab(|lab| {
-        let specs = specs(lab);
-        let Pair {
-            first,
-            second,
-            mut traffic,
-        } = Pair::start(&specs[0], &specs[1]);
+        let (first, second, mut traffic) = start(lab);
         let (mut from, mut to) = (first, second);
         for generation in 2..5 {
             let initial_syncs = to.log_count("starting initial sync");
@@ -61,12 +58,7 @@ fn role_reversal_keeps_the_guest_protected_without_a_resync() {
 #[test]
 fn a_switchover_completes_if_its_generation_is_already_in_use() {
     in_guest_lab(|lab| {
-        let specs = specs(lab);
-        let Pair {
-            first,
-            second,
-            mut traffic,
-        } = Pair::start(&specs[0], &specs[1]);
+        let (first, second, mut traffic) = start(lab);
         // A primary that loses the link during the demotion begins the generation that the command names.
         let generation = first.status()["generation"].clone();
         let demote =
@@ -84,12 +76,7 @@ fn a_switchover_completes_if_its_generation_is_already_in_use() {
 #[test]
 fn source_resumes_the_guest_if_the_target_dies_before_promotion() {
     in_guest_lab(|lab| {
-        let specs = specs(lab);
-        let Pair {
-            first,
-            second,
-            mut traffic,
-        } = Pair::start(&specs[0], &specs[1]);
+        let (first, second, mut traffic) = start(lab);
         guest_command("dirty 3000", true);
         swap(&first, &second, 2);
         second.kill();
@@ -106,12 +93,7 @@ fn source_resumes_the_guest_if_the_target_dies_before_promotion() {
 #[test]
 fn target_runs_unprotected_if_the_source_stops_before_promotion() {
     in_guest_lab(|lab| {
-        let specs = specs(lab);
-        let Pair {
-            first,
-            second,
-            mut traffic,
-        } = Pair::start(&specs[0], &specs[1]);
+        let (first, second, mut traffic) = start(lab);
         swap(&first, &second, 2);
         first.stop();
         second.wait_status("role reversal is cancelled", |status| {
