@@ -164,6 +164,10 @@ pub const DISK_RECEIVE_BYTES: usize = 64 << 10;
 pub const DISK_ZEROES_BYTES: usize = 1 << 20;
 /// Longest write-zeroes or discard operation on a backend. A slow device completes it within [`COPY_STUCK_AFTER`].
 pub const DISK_CLEAR_BYTES: u64 = 128 << 20;
+/// The flushes in one batch of a failover journal. During the merge, a guest's write waits for up to two batches.
+pub const JOURNAL_BATCH_FLUSHES: u64 = 16;
+/// The size at which a batch of a failover journal ends without a flush.
+pub const JOURNAL_BATCH_BYTES: usize = 8 << 20;
 /// The number of backups of a disk that can be the base of an incremental backup. Each needs a bitmap of up to 512 KiB.
 pub const BACKUPS_RECORDED: usize = 8;
 /// Longest delay of a guest's write for a slow disk. The guest must not time out while no checkpoint is possible.

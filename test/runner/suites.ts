@@ -176,9 +176,10 @@ export const LONG_SUITES: readonly Suite[] = [
   },
   {
     name: 'engine-disks',
-    description: "The engine's NBD server, shared and replicated disks, storage back ends",
+    description:
+      "The engine's NBD server, shared and replicated disks, the failover journal, storage back ends",
     packages: [...NBD_CLIENTS, 'nbdkit', 'tgt', 'qemu-block-extra'],
-    qemu: modules('disks', 'disk_errors', 'disk_server', 'sparse_disks', 'storage_backends'),
+    qemu: modules('disks', 'disk_errors', 'disk_server', 'journal', 'sparse_disks', 'storage_backends'),
   },
   {
     name: 'compare',

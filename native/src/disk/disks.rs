@@ -4,6 +4,7 @@
 //! immediately, up to the limits of an epoch. QEMU drains all I/O when it pauses the guest, so no completion may depend on a checkpoint. The engine
 //! buffers these writes, along with the packets that could reveal them.
 
+mod journaling;
 mod replicas;
 mod resize;
 mod saved_changes;
@@ -17,6 +18,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use self::journaling::Journaling;
 use self::replicas::Replication;
 use super::access::server::{DiskServer, ServedRole};
 use super::backend::lock::OtherHolders;
@@ -30,10 +32,11 @@ use super::frontend::chip_image::ChipImage;
 use super::frontend::device::Device;
 use super::frontend::overlay::Overlay;
 use super::frontend::server::serve;
+use super::journal::{JournalError, JournalSettings, JournalStatus};
 use super::replication::sending::marked;
 use super::shared::{GuestIoError, Mode, Shared};
 use super::storage::{Storage, TakeOverError};
-use super::writeback::apply::replay_for_promotion;
+use super::writeback::apply::{Stores, replay_for_promotion};
 use super::writeback::pace::Load;
 use super::writeback::write_buffer::WriteBuffer;
 use super::writeback::writes::Writes;
@@ -49,6 +52,7 @@ pub struct Disks {
     shared: Arc<Shared>,
     writeback_thread: Option<JoinHandle<()>>,
     replication: Mutex<Replication>,
+    journaling: Mutex<Option<Journaling>>,
     /// The stamp that each backend had when this host last closed it.
     closed_stamps: Mutex<Vec<Option<Stamp>>>,
     /// Set in a [view](Disks::view): the sizes that it exports.
@@ -114,6 +118,7 @@ impl Disks {
             shared,
             writeback_thread: Some(writeback_thread),
             replication: Mutex::default(),
+            journaling: Mutex::default(),
             view_sizes: None,
             overlay: None,
         })
@@ -239,7 +244,7 @@ impl Storage for Disks {
         let stores = &self.shared.stores;
         let opened = stores.iter().try_for_each(|store| store.open(others));
         let taken = opened.map_err(TakeOverError::from).and_then(|()| {
-            replay_for_promotion(stores, last)?;
+            replay_for_promotion(stores, last, Stores::All)?;
             Ok(chip::load(&self.shared)?)
         });
         if taken.is_err() {
@@ -259,6 +264,27 @@ impl Storage for Disks {
         } else {
             self.take_over(last, others)
         }
+    }
+
+    fn take_over_journaled(
+        &self,
+        last: &Writes,
+        settings: &JournalSettings,
+    ) -> Result<(), JournalError> {
+        (self.open_journaled(last, settings)).inspect_err(|_| self.abandon_take_over())
+    }
+
+    fn journal(&self) -> Option<JournalStatus> {
+        self.journal_status()
+    }
+
+    fn merge_journal(&self, left_at: Option<&Path>) -> Result<(), JournalError> {
+        self.start_merge(left_at)
+    }
+
+    fn abandon_take_over(&self) {
+        self.close_journal(true);
+        self.close_stores();
     }
 
     fn close(&self) {
@@ -408,6 +434,7 @@ impl Drop for Disks {
         }
         self.shared.lock().has_ended = true;
         self.shared.changed.notify_all();
+        self.close_journal(false);
         if let Some(writeback_thread) = self.writeback_thread.take() {
             // The current writeback completes. The host that resumes the guest applies the remaining writes.
             let _ = writeback_thread.join();

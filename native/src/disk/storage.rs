@@ -3,6 +3,7 @@
 //! The primary takes a checkpoint only when [`Storage::is_settled`]. The backends therefore lack at most the writes of the
 //! last acknowledged epoch. The secondary keeps only that epoch, and a new replica needs no data from an earlier one.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use super::backend::lock::{LockHolder, OtherHolders};
 use super::backend::store_error::StoreError;
 use super::backend::writeback_error::WritebackError;
 use super::changes::record::ChangeRecord;
+use super::journal::{JournalError, JournalSettings, JournalStatus};
 use super::replication::copies::DiskReplicas;
 use super::shared::GuestIoError;
 use super::writeback::pace::Load;
@@ -62,6 +64,37 @@ pub trait Storage: DiskReplicas {
         _on_wait: &mut dyn FnMut(),
     ) -> Result<(), TakeOverError> {
         self.take_over(last, others)
+    }
+
+    /// Like [`Storage::take_over`], but only reads the shared disks. Their writes go to a new failover journal.
+    ///
+    /// # Errors
+    /// A [`JournalError`]. No backend is left open.
+    fn take_over_journaled(
+        &self,
+        _last: &Writes,
+        _settings: &JournalSettings,
+    ) -> Result<(), JournalError> {
+        let (store, why) = ("this storage".to_owned(), "it has no files".to_owned());
+        Err(JournalError::Unsupported { store, why })
+    }
+
+    /// The failover journal, until it is merged or closed. The shared disks lack its writes.
+    fn journal(&self) -> Option<JournalStatus> {
+        None
+    }
+
+    /// Starts the merge of the failover journal, unless it has begun. Without an open journal, loads the one at `left_at`.
+    ///
+    /// # Errors
+    /// If that journal cannot be loaded, or no longer fits the disks.
+    fn merge_journal(&self, _left_at: Option<&Path>) -> Result<(), JournalError> {
+        Ok(())
+    }
+
+    /// Closes the backends after a take-over that has not resumed the guest, and deletes its journal.
+    fn abandon_take_over(&self) {
+        self.close();
     }
 
     /// Closes the backends so that another host may write to them. Waits for in-flight I/O.

@@ -179,6 +179,7 @@ impl Cluster {
                 Command::EnterSolo {
                     generation,
                     connections,
+                    ..
                 },
                 Outcome::Ok(_),
             ) => {
@@ -256,6 +257,7 @@ impl Cluster {
         let disks_first = Command::TakeOverDisks {
             generation,
             connections: None,
+            journal: None,
         };
         let skips_disk_takeover = mode == PromoteMode::Cold || self.world.one_in(2);
         self.order(

@@ -29,6 +29,7 @@ mod host_resources;
 mod idle;
 mod ingress_buffer;
 mod interfaces;
+mod journal;
 mod kvm;
 mod kvm_compare;
 mod kvm_guest;

@@ -8,6 +8,7 @@ use tracing::level_filters::LevelFilter;
 
 use super::super::limits::CONTROL_VERSION;
 use crate::checkpoint::TuningChange;
+use crate::disk::JournalSettings;
 use crate::spec::{LinkSettings, UserLimits};
 
 /// How to promote.
@@ -35,6 +36,15 @@ pub enum Command {
         /// See [`Command::Promote`].
         #[serde(default, skip_serializing_if = "Option::is_none")]
         connections: Option<u64>,
+        /// The old primary is not fenced, so the writes for shared disks go to this failover journal.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        journal: Option<JournalSettings>,
+    },
+    /// Write the failover journal to the shared disks, which no other host may write to any more. A primary replies at once.
+    /// An empty secondary answers `disk-unavailable` until the journal is merged.
+    MergeJournal {
+        /// Where an earlier engine has left the journal. A primary merges its own.
+        path: PathBuf,
     },
     /// Run the guest.
     Promote {

@@ -5,6 +5,7 @@ use uuid::Uuid;
 
 use super::compare::{CompareStatus, FollowerState};
 use crate::checkpoint::{Delays, EncodingName, Tuning};
+use crate::disk::JournalStatus;
 use crate::guest::Suspend;
 use crate::network::PortStatus;
 use crate::report::Cause;
@@ -372,6 +373,9 @@ pub struct Status {
     /// Whether a failed read of a replicated disk waits for a failover to the other copy.
     #[serde(default)]
     pub disks_unreadable: bool,
+    /// Present while the shared disks lack the writes of a failover journal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub journal: Option<JournalStatus>,
     /// Milliseconds for which the checkpoint in flight has waited for its ack, or the wait of the previous one if that is longer.
     #[serde(default)]
     pub ack_wait_ms: u64,
@@ -464,6 +468,7 @@ impl Status {
             disks_wait_ms: 0,
             disks_refuse: false,
             disks_unreadable: false,
+            journal: None,
             ack_wait_ms: 0,
             half_copies: false,
             crash: None,

@@ -55,6 +55,23 @@ impl Location {
         }
     }
 
+    /// Why a failover journal cannot stand in for this backend.
+    pub(in crate::disk) fn journal_obstacle(&self) -> Option<String> {
+        let Self::Image(image) = self else {
+            return None;
+        };
+        if luks::needs_key(image) {
+            return Some("it is encrypted, and the journal would hold its plaintext".to_owned());
+        }
+        match rbd_lock::has_journaling(image.rbd.as_ref()?) {
+            Ok(false) => None,
+            Ok(true) => Some("its feature journaling can hide writes from a reader".to_owned()),
+            Err(error) => Some(format!(
+                "its features are unknown ({error}); install ceph-common"
+            )),
+        }
+    }
+
     /// Returns the size and block size without keeping the backend open. An image needs a short-lived storage daemon.
     ///
     /// # Errors

@@ -45,6 +45,16 @@ fn managed_lock(source: &RbdSource) -> io::Result<Option<Held>> {
     Ok(locks.into_iter().find(|held| held.id.starts_with(MANAGED)))
 }
 
+/// Whether the image has the feature `journaling`, with which only the holder of the lock sees all writes.
+pub(super) fn has_journaling(source: &RbdSource) -> io::Result<bool> {
+    #[derive(Deserialize)]
+    struct Info {
+        features: Vec<String>,
+    }
+    let info: Info = serde_json::from_slice(&run(source, &["info", "--format=json"])?)?;
+    Ok(info.features.iter().any(|feature| feature == "journaling"))
+}
+
 fn run(source: &RbdSource, arguments: &[&str]) -> io::Result<Vec<u8>> {
     let output = Command::new("rbd")
         .args(arguments)

@@ -2,6 +2,7 @@
 //!
 //! I/O bypasses the page cache (`O_DIRECT`). On shared storage, cached data would be stale as soon as the other host wrote.
 
+mod journaled;
 mod resize;
 
 use std::io;
@@ -145,15 +146,8 @@ impl Store {
     #[cfg(test)]
     #[must_use]
     pub fn with_backing(self, backing: Box<dyn Backing>) -> Self {
-        let opened = Opened {
-            blocks: Blocks::new(backing, self.block_bytes, self.activity.clone()),
-            bytes: self.bytes(),
-            lock: None,
-        };
-        Self {
-            opened: RwLock::new(Some(opened)),
-            ..self
-        }
+        self.open_on(backing);
+        self
     }
 
     /// The dirty bitmap, or `None` for shared storage.
@@ -270,7 +264,7 @@ impl Store {
             store: store(),
             user,
         })?;
-        if others == OtherHolders::Gone && !self.read_only && self.marks.is_none() {
+        if others == OtherHolders::Gone && self.is_shared() {
             self.place.break_lock();
         }
         let (backing, bytes) = self.place.open(self.read_only).map_err(failed)?;

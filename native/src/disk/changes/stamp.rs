@@ -17,7 +17,7 @@ const CHAIN_MAX: usize = 200;
 
 /// A digest of the inode numbers, sizes and timestamps of the files behind a disk. It is equal on all hosts that share them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stamp(pub(super) u128);
+pub struct Stamp(pub(in crate::disk) u128);
 
 impl Stamp {
     /// Returns `None` if a change could go unnoticed, as on a block device or a network export.
@@ -59,7 +59,7 @@ impl Stamp {
 }
 
 /// Does not block if `path` is a FIFO.
-pub(super) fn open(path: &Path) -> Option<File> {
+pub(in crate::disk) fn open(path: &Path) -> Option<File> {
     let flags = OFlags::NONBLOCK.bits().cast_signed();
     File::options()
         .read(true)

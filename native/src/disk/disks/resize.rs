@@ -21,6 +21,7 @@ impl Disks {
             shared: Arc::clone(&self.shared),
             writeback_thread: None,
             replication: Mutex::default(),
+            journaling: Mutex::default(),
             closed_stamps: Mutex::default(),
             view_sizes: Some(sizes),
             overlay: None,

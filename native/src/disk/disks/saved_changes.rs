@@ -13,6 +13,7 @@ impl Disks {
 
     /// Closes the backends, and notes the stamp of each one that has a change record.
     pub(super) fn close_stores(&self) {
+        self.close_journal(false);
         for (disk, store) in self.shared.stores.iter().enumerate() {
             let was_open = store.is_open();
             store.close();

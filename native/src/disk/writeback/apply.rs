@@ -64,9 +64,13 @@ pub fn replay(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), Wr
 ///
 /// # Errors
 /// See [`apply`].
-pub fn replay_for_promotion(stores: &[Store], writes: &Writes) -> Result<(), WritebackError> {
+pub fn replay_for_promotion(
+    stores: &[Store],
+    writes: &Writes,
+    which: Stores,
+) -> Result<(), WritebackError> {
     let keeps = |content: &Content| *content != Content::Discarded;
-    replay_filtered(stores, writes, Stores::All, keeps)
+    replay_filtered(stores, writes, which, keeps)
 }
 
 fn replay_filtered(
@@ -83,6 +87,10 @@ fn replay_filtered(
         let read = |disk: usize, at, into: &mut Buffer| stores[disk].read(at, into);
         // If the read fails, replay from the start: writes may still succeed.
         let done = replay_position(writes, &disks, read).unwrap_or(0);
+        if done > 0 {
+            // The position may rest on writes that are only in the storage's cache.
+            disks.iter().try_for_each(|disk| flush(stores, *disk))?;
+        }
         let mut segments = remaining_segments(writes, done);
         for part in segments.iter_mut().flat_map(|segment| &mut segment.disks) {
             part.written = part.written.filtered(&keeps);

@@ -68,6 +68,10 @@ impl<P: Ports> Primary<P> {
                 self.check_disks(reply);
             }
             Command::TakeOverDisks { .. } => reply.error(ErrorCode::WrongRole, ALREADY_HAS_GUEST),
+            Command::MergeJournal { .. } => match self.guest.disks().merge_journal(None) {
+                Ok(()) => reply.ok(OkBody::Empty),
+                Err(error) => reply.error(ErrorCode::EngineFailed, report::chain(&error)),
+            },
             Command::Promote {
                 mode, generation, ..
             } => self.unpark(engine, mode, generation, reply)?,
@@ -121,6 +125,10 @@ impl<P: Ports> Primary<P> {
             Command::AvoidPeer {} => self.avoid_peer(engine, reply),
             Command::AcceptPeers {} => self.accept_peers(reply),
             Command::Announce {} => self.announce(reply),
+            Command::ResizeDisk { .. } if self.guest.disks().journal().is_some() => reply.error(
+                ErrorCode::WrongRole,
+                "cannot resize a disk during a failover: wait until the failover journal is merged",
+            ),
             Command::ResizeDisk { name, bytes } => {
                 self.change_drive(engine, (&name, DriveAction::Resize { bytes }, false), reply);
             }
@@ -196,6 +204,9 @@ impl<P: Ports> Primary<P> {
 
     /// A parked guest has no pending writes. Only checks that the disks can be opened; promote reopens them.
     fn check_disks(&self, reply: ReplyHandle) {
+        if self.guest.disks().journal().is_some() {
+            return reply.ok(OkBody::Empty);
+        }
         match self.open_disks() {
             Ok(()) => {
                 self.guest.disks().close();
@@ -310,8 +321,11 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// Reopens the disks of a parked guest that no other node has resumed.
+    /// Reopens the disks of a parked guest that no other node has resumed. Disks with a failover journal have stayed open.
     fn open_disks(&self) -> Result<(), String> {
+        if self.guest.disks().journal().is_some() {
+            return Ok(());
+        }
         let opened = (self.guest.disks()).take_over(&Writes::default(), OtherHolders::Gone);
         opened.map_err(|error| report::chain(&error))
     }

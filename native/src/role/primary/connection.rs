@@ -3,7 +3,7 @@
 use super::output_commit::Progress;
 use super::{Demotion, Engine, Failure, Fatal, InitialSync, Ports, Primary};
 use crate::control::Event;
-use crate::disk::DiskReplicas;
+use crate::disk::{DiskReplicas, Storage};
 use crate::fault::{Fault, is_injected};
 use crate::guest::dirty::Purpose;
 use crate::guest::{Devices, Memory, Network};
@@ -31,7 +31,8 @@ impl<P: Ports> Primary<P> {
         let (may_replace, gets_all_writes) =
             (self.may_replace_link(), self.replicates_all_writes());
         // The target would take a new connection as proof that the guest still runs here.
-        if !self.is_offered() {
+        // A replica would rely on the shared disks, which lack the writes of a failover journal.
+        if !self.is_offered() && self.guest.disks().journal().is_none() {
             (self.peer).dial_if_due(engine, &self.guest, &self.output, may_replace);
         }
         self.peer.send_changes(&self.guest, gets_all_writes);

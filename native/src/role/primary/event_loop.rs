@@ -307,7 +307,10 @@ impl<P: Ports> Primary<P> {
         }
         self.output.drain(engine, &mut self.guest)?;
         self.close_link(engine, None);
-        self.guest.disks().close();
+        // A failover journal stays open, because the guest needs it and its merge goes on.
+        if self.guest.disks().journal().is_none() {
+            self.guest.disks().close();
+        }
         self.guest.lifecycle.park();
         self.output.park();
         self.publish_status(engine);

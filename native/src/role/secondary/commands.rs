@@ -1,8 +1,8 @@
 //! Handles supervisor commands on the secondary.
 
 use super::StepOutcome::Leave;
-use super::checks::{refuse_cold, refuse_outdate};
-use super::disks::refuse_disks;
+use super::checks::{Refusal, refuse_cold, refuse_outdate};
+use super::disks::{merge_journal, refuse_disks};
 use super::{Engine, Fatal, Next, Ports, Secondary, StepOutcome};
 use crate::control::{Command, ErrorCode, OkBody, PendingCommand, PromoteMode, ReplyHandle};
 use crate::guest::{Devices, RunControl};
@@ -19,10 +19,19 @@ impl<P: Ports> Secondary<P> {
             Command::TakeOverDisks {
                 generation,
                 connections,
-            } => match self.prepare_hot(engine, generation, connections) {
-                Some((code, message)) => reply.error(code, message),
-                None => reply.ok(OkBody::Empty),
-            },
+                journal,
+            } => {
+                self.disks.use_journal(self.guest.disks(), journal);
+                answer(self.prepare_hot(engine, generation, connections), reply);
+            }
+            Command::MergeJournal { path } => {
+                let refusal = refuse_cold(engine, &self.replica, &self.peer);
+                answer(
+                    refusal.or_else(|| merge_journal(engine, self.guest.disks(), &path)),
+                    reply,
+                );
+                self.publish_status(engine);
+            }
             Command::Promote {
                 mode: PromoteMode::Hot,
                 generation,
@@ -127,5 +136,12 @@ impl<P: Ports> Secondary<P> {
             self.outdate_replica();
         }
         self.publish_status(engine);
+    }
+}
+
+fn answer(refusal: Refusal, reply: ReplyHandle) {
+    match refusal {
+        Some((code, message)) => reply.error(code, message),
+        None => reply.ok(OkBody::Empty),
     }
 }

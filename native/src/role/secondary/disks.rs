@@ -1,12 +1,15 @@
 //! Updates the local disk replicas, tells the primary which writes are durable, and opens the disks for a promotion.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
 use super::checks::Refusal;
 use super::{Engine, Peer, Ports};
 use crate::control::ErrorCode;
-use crate::disk::{OtherHolders, Storage, Stored, WritebackError, Writes, batch_charge_max};
+use crate::disk::{
+    JournalSettings, OtherHolders, Storage, Stored, WritebackError, Writes, batch_charge_max,
+};
 use crate::fault::{Fault, is_injected};
 use crate::limits::{DISK_IO_TIMEOUT, PROMOTION_TIMEOUT};
 use crate::link::LinkError;
@@ -25,6 +28,8 @@ pub struct DiskState {
     copied: Writes,
     /// The disks are open for a promotion. They are closed if it has not happened by this time.
     pub open_until: Option<Instant>,
+    /// The journal that the last `take-over-disks` has asked for. It also applies if the promotion must open the disks again.
+    journal: Option<JournalSettings>,
 }
 
 impl DiskState {
@@ -110,6 +115,18 @@ impl DiskState {
         }
     }
 
+    /// Selects whether the following take-overs use a failover journal.
+    pub fn use_journal(&mut self, disks: &impl Storage, journal: Option<JournalSettings>) {
+        if journal.is_some() || self.journal.is_some() {
+            self.close(disks);
+        }
+        self.journal = journal;
+    }
+
+    pub fn has_journal(&self) -> bool {
+        self.journal.is_some()
+    }
+
     /// Opens the disks and replays the last epoch's writes. The disks stay open for a limited time. A failure leaves the replica
     /// intact.
     pub fn take_over<P: Ports>(
@@ -124,14 +141,20 @@ impl DiskState {
         }
         let forgotten = is_injected(Fault::ForgetWrites).then(Writes::default);
         let last = forgotten.as_ref().unwrap_or(&replica.writes);
-        // In a switchover, the former primary would time out during a key derivation.
-        let refusal = open(engine, disks, last, OtherHolders::Gone, &mut || {
-            if let Some(link) = peer.link() {
-                link.send_heartbeat(engine.now());
-            }
-        });
+        let refusal = match &self.journal {
+            Some(settings) => open_journaled(engine, disks, last, settings),
+            // In a switchover, the former primary would time out during a key derivation.
+            None => open(engine, disks, last, OtherHolders::Gone, &mut || {
+                if let Some(link) = peer.link() {
+                    link.send_heartbeat(engine.now());
+                }
+            }),
+        };
         if refusal.is_none() {
-            replica.writes = Arc::default();
+            // An abandoned promotion deletes its journal, so the shared disks may still lack these writes.
+            if self.journal.is_none() {
+                replica.writes = Arc::default();
+            }
             self.stored_epoch = (disks.copies() > 0).then_some(replica.epoch);
             self.open_until = Some(engine.now() + PROMOTION_TIMEOUT);
         }
@@ -141,7 +164,7 @@ impl DiskState {
     /// Closes the disks after an abandoned promotion, so that another host can open them.
     pub fn close(&mut self, disks: &impl Storage) {
         if self.open_until.take().is_some() {
-            disks.close();
+            disks.abandon_take_over();
         }
     }
 }
@@ -164,12 +187,49 @@ pub fn explain<P: Ports>(engine: &Engine<P>, error: &WritebackError) -> String {
 
 /// Checks that the disks can be opened before a cold start changes anything.
 pub fn refuse_disks<P: Ports>(engine: &Engine<P>, disks: &impl Storage) -> Refusal {
+    if let Some(refusal) = refuse_unmerged(disks) {
+        return Some(refusal);
+    }
     let none = Writes::default();
     let refusal = open(engine, disks, &none, OtherHolders::Live, &mut || ());
     if refusal.is_none() {
         disks.close();
     }
     refusal
+}
+
+/// Starts the merge of the failover journal at `path`, and refuses until it has ended.
+pub fn merge_journal<P: Ports>(engine: &Engine<P>, disks: &impl Storage, path: &Path) -> Refusal {
+    match while_blocked(engine, || disks.merge_journal(Some(path))) {
+        Ok(()) => refuse_unmerged(disks),
+        Err(error) => Some((ErrorCode::EngineFailed, report::chain(&error))),
+    }
+}
+
+fn refuse_unmerged(disks: &impl Storage) -> Refusal {
+    let merging = || "the failover journal is being merged: wait for it".to_owned();
+    Some((
+        ErrorCode::DiskUnavailable,
+        disks.journal()?.error.unwrap_or_else(merging),
+    ))
+}
+
+fn open_journaled<P: Ports>(
+    engine: &Engine<P>,
+    disks: &impl Storage,
+    last: &Writes,
+    settings: &JournalSettings,
+) -> Refusal {
+    let error = while_blocked(engine, || disks.take_over_journaled(last, settings)).err()?;
+    Some((ErrorCode::DiskUnavailable, report::chain(&error)))
+}
+
+/// Keeps the data thread from counting as stuck while `work` waits for the disks.
+fn while_blocked<P: Ports, T>(engine: &Engine<P>, work: impl FnOnce() -> T) -> T {
+    engine.shared_status.beat_ahead(DISK_IO_TIMEOUT);
+    let done = work();
+    engine.shared_status.beat();
+    done
 }
 
 fn open<P: Ports>(
@@ -179,10 +239,7 @@ fn open<P: Ports>(
     others: OtherHolders,
     on_wait: &mut dyn FnMut(),
 ) -> Refusal {
-    engine.shared_status.beat_ahead(DISK_IO_TIMEOUT);
-    let taken_over = disks.take_over_reporting(last, others, on_wait);
-    engine.shared_status.beat();
-    let error = taken_over.err()?;
+    let error = while_blocked(engine, || disks.take_over_reporting(last, others, on_wait)).err()?;
     let message = format!(
         "{} cannot open the disks of {}: {}",
         engine.spec.node,

@@ -36,6 +36,10 @@ enum Stage {
 }
 
 impl DriveChanges {
+    pub fn is_active(&self) -> bool {
+        self.0.is_some()
+    }
+
     /// Starts to prepare the change that a `DriveChange` frame requests, or returns why it cannot.
     pub fn prepare<P: Ports>(
         &mut self,

@@ -37,6 +37,13 @@ impl<P: Ports> Secondary<P> {
         if refusal.is_some() {
             return refusal;
         }
+        if self.disks.has_journal()
+            && (self.comparison.is_ahead() || self.drive_changes.is_active())
+        {
+            let message =
+                "a failover journal cannot be used in compare mode, or during a drive change";
+            return Some((ErrorCode::DiskUnavailable, message.to_owned()));
+        }
         // After a switchover the link stays open to carry forwarded packets.
         if self.replica.state != ReplicaState::HandedOver {
             // A promotion abandons a role reversal that is only prepared.

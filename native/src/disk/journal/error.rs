@@ -1,0 +1,63 @@
+//! The reasons why a failover journal cannot be created or merged.
+
+use std::io;
+use std::path::PathBuf;
+
+use crate::disk::backend::store_error::StoreError;
+use crate::disk::backend::writeback_error::WritebackError;
+
+/// A failure to create, load or merge a failover journal.
+#[derive(Debug, thiserror::Error)]
+pub enum JournalError {
+    /// The file system of the journal has failed or is full.
+    #[error("cannot use the failover journal {path}: free space or repair the file system")]
+    Io {
+        /// The journal.
+        path: PathBuf,
+        /// The underlying error.
+        #[source]
+        source: io::Error,
+    },
+    /// The file is not a journal of this version.
+    #[error(
+        "the failover journal {path} is damaged or from a newer Kemari: install that version, or delete the file to boot without its writes"
+    )]
+    Unreadable {
+        /// The journal.
+        path: PathBuf,
+    },
+    /// The guest no longer has a disk of the journal.
+    #[error(
+        "the failover journal has writes for {store}, which is missing or smaller: restore it in the domain XML, or delete {path} to boot without them"
+    )]
+    DiskMissing {
+        /// The backend name.
+        store: String,
+        /// The journal.
+        path: PathBuf,
+    },
+    /// Something has changed an image since the journal was created.
+    #[error(
+        "{store} was modified after the failover: delete {path} to boot without the journal's writes, or only if nothing but the old primary wrote to it, run: touch {path}.apply"
+    )]
+    DiskModified {
+        /// The backend name.
+        store: String,
+        /// The journal.
+        path: PathBuf,
+    },
+    /// The disk cannot be read beside another writer, or its data must not be stored locally.
+    #[error("{store} cannot use a failover journal: {why}")]
+    Unsupported {
+        /// The backend name.
+        store: String,
+        /// The reason.
+        why: String,
+    },
+    /// A backend cannot be opened.
+    #[error(transparent)]
+    Open(#[from] StoreError),
+    /// A backend has refused a write.
+    #[error(transparent)]
+    Write(#[from] WritebackError),
+}

@@ -1,0 +1,28 @@
+//! The failover journal lets a guest with shared disks resume before its old primary is fenced.
+//!
+//! The old primary may still write the last epoch to the shared disks, so this host only reads them. It keeps that epoch and
+//! all new writes in a local file, and merges them after the fencing.
+//!
+//! ```text
+//! Waiting ──(fenced)──► Opening ──► Merging ──(caught up)──► Finishing ──(file deleted)──► Merged
+//! ```
+//! The merge keeps the order of the guest's flushes. A shared disk is therefore always in a state that a power failure could
+//! have left.
+
+mod backing;
+mod error;
+mod file;
+mod log;
+mod merge;
+mod record;
+mod state;
+mod unsettled;
+
+pub(super) use backing::JournaledDisk;
+pub use error::JournalError;
+pub(super) use merge::merge;
+pub(super) use state::Journal;
+pub use state::{JournalSettings, JournalStatus};
+
+#[cfg(test)]
+mod tests;
