@@ -43,7 +43,7 @@ export async function applyChanges(changes: readonly Change[]): Promise<Outcome>
     try {
       for (const command of change.commands) {
         await run(command);
-        if (change.id === 'witness') await awaitIdle();
+        if (change.id === 'witness' || change.id === 'journal') await awaitIdle();
       }
       await verify(change);
       applied.push(change.summary);

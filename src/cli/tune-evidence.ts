@@ -6,6 +6,8 @@ import { bounded } from '../common/bounded.js';
 import { messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { descendants, type Element } from '../common/xml.js';
+import { locateStores } from '../config/device-store.js';
+import { journalObstacle, sharedDiskWait } from '../config/journal-obstacle.js';
 import { readVm } from '../config/read-config.js';
 import { replicatedDisks, sharedDisks } from '../config/replicated-disks.js';
 import { readSettings, type VmSettings } from '../doctor/settings.js';
@@ -92,17 +94,29 @@ async function inspectVm(cib: Element, vm: VmSettings): Promise<VmEvidence> {
       ? undefined
       : (reports.find(({ reason }) => reason !== null)?.reason ?? undefined),
     // Storage that hangs must not block the command.
-    disk_wait: await bounded(`reading the domain of ${vm.id}`, diskWaitOf(vm), limits.cluster_tool_ms).catch(
-      (error: unknown) => `its disks are unknown (${messageOf(error)})`,
-    ),
+    ...(await bounded(`reading the domain of ${vm.id}`, diskWaitOf(vm), limits.cluster_tool_ms).catch(
+      (error: unknown) => ({ disk_wait: `its disks are unknown (${messageOf(error)})` }),
+    )),
   };
 }
 
-async function diskWaitOf({ environment }: VmSettings): Promise<string | undefined> {
+async function diskWaitOf({
+  environment,
+}: VmSettings): Promise<Pick<VmEvidence, 'disk_wait' | 'lacks_journal'>> {
   const values = readParameters(environment);
   const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
-  const [shared] = sharedDisks(vm, replicatedDisks(vm, values));
-  return shared === undefined ? undefined : `the old primary may still write to the shared disk ${shared}`;
+  const replicated = replicatedDisks(vm, values);
+  const stores = (await locateStores(vm, values)).filter(({ mode }) => mode !== 'replicated');
+  const [shared] = [...sharedDisks(vm, replicated), ...stores.map(({ path }) => path)];
+  if (shared === undefined) return { disk_wait: undefined };
+  if (vm.xen) return { disk_wait: sharedDiskWait(shared) };
+  if (values.boot_elsewhere)
+    return { disk_wait: `${sharedDiskWait(shared)}, and boot_elsewhere=true excludes a failover journal` };
+  const obstacle = await journalObstacle(
+    vm.disks.filter((one) => !one.read_only && !replicated.has(one.name)),
+  );
+  if (obstacle !== undefined || values.failover_journal_mib > 0) return { disk_wait: obstacle };
+  return { disk_wait: sharedDiskWait(shared), lacks_journal: true };
 }
 
 async function search(

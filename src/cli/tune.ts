@@ -12,6 +12,7 @@ export interface TuneOptions {
   readonly apply: boolean;
   readonly json: boolean;
   readonly token: string | undefined;
+  readonly failover_journal: boolean;
 }
 
 /**
@@ -19,7 +20,7 @@ export interface TuneOptions {
  * @returns 1 if a change failed or was skipped
  * @throws AgentError before any change, if the cluster does not answer or cannot be tuned as requested
  */
-export async function tune({ apply, json, token }: TuneOptions): Promise<number> {
+export async function tune({ apply, json, token, failover_journal }: TuneOptions): Promise<number> {
   const token_ms = token === undefined ? undefined : parseToken(token);
   const evidence = await collectTuneEvidence(await cib());
   if (evidence.vms.length === 0)
@@ -32,7 +33,7 @@ export async function tune({ apply, json, token }: TuneOptions): Promise<number>
       'refused',
       'fencing is disabled, so no guest can fail over: follow the advice of "kemari doctor" first',
     );
-  const plan = planTuning(evidence, token_ms);
+  const plan = planTuning(evidence, token_ms, failover_journal);
   const refusal = plan.advice.find(({ refused }) => refused === 'token');
   if (apply && token_ms !== undefined && refusal)
     throw new AgentError(
@@ -45,7 +46,7 @@ export async function tune({ apply, json, token }: TuneOptions): Promise<number>
   };
   print(describePlan(plan));
   const outcome = apply ? await applyChanges(plan.changes) : undefined;
-  const again = `kemari tune --apply${token_ms === undefined ? '' : ` --token ${token_ms}`}`;
+  const again = `kemari tune --apply${token_ms === undefined ? '' : ` --token ${token_ms}`}${failover_journal ? ' --failover-journal' : ''}`;
   if (plan.changes.length > 0)
     print(['', ...(outcome ? describeOutcome(outcome) : [`To make these changes, run: ${again}`])]);
   if (json) writeAll(1, `${JSON.stringify({ ...toJson(plan), ...outcome })}\n`);

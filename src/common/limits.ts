@@ -197,6 +197,8 @@ export const limits = {
   blocked_promotion_ms: 1_000,
   /** Interval of the guest's announcements until the old primary is fenced. */
   announce_ms: 2_000,
+  /** The pause between two queries for that fencing, while the guest writes to a failover journal. */
+  journal_poll_ms: 500,
   /** Age at which a network fault moves the guest. It exceeds the time that the other node needs to publish the same fault. */
   network_grace_ms: 1_500,
   /** The least time that a link must stay up after a fault. With STP's default timers, a switch port forwards after 30 s. */

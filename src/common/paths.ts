@@ -24,6 +24,8 @@ export interface ResourcePaths {
   readonly start_failure: string;
   readonly state_dir: string;
   readonly state: string;
+  /** The failover journal. The engine writes this file. It counts only while state.json refers to it. */
+  readonly journal: string;
   /** The media that `kemari media` has changed. The engine writes this file. */
   readonly media_record: string;
   readonly log_dir: string;
@@ -74,6 +76,7 @@ export function pathsOf(resource: string, env: Environment): ResourcePaths {
     start_failure: `${runRoot(env)}/.${resource}.start-failure`,
     state_dir: stateDir,
     state: `${stateDir}/state.json`,
+    journal: `${stateDir}/failover.journal`,
     media_record: `${stateDir}/media.json`,
     log_dir: logDir,
     log: `${logDir}/${resource}.log`,

@@ -12,6 +12,7 @@ export const reasonCodes = [
   'network-missing',
   'network-recovering',
   'peer-avoided',
+  'failover-journal',
   // These identify hazards.
   'link-loss',
   'link-bandwidth',

@@ -9,6 +9,7 @@ import { installCommand } from '../host/install-hint.js';
 import { mountsOf } from '../host/mounts.js';
 import { installedEmulator, isExecutable } from '../host/qemu.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
+import { requireJournalStaysUsable } from './journal-obstacle.js';
 import { replicatedDisks } from './replicated-disks.js';
 import { checkScripts } from './scripts.js';
 import { checkSecrets } from './secrets.js';
@@ -33,6 +34,7 @@ export async function hasRunHere({ state }: StatePath): Promise<boolean> {
  * @throws AgentError missing-requirement if this host lacks a file that the VM needs, or the key is not private.
  */
 export async function checkRequirements(vm: Vm, values: ParameterValues, paths?: StatePath): Promise<void> {
+  requireJournalStaysUsable(values);
   if (vm.xen) await checkXen(vm);
   await checkFiles(vm, values, paths);
   await checkSecrets(vm.disks);

@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { rm } from 'node:fs/promises';
 import { wallClock } from '../common/clock.js';
 import { eraOf } from '../common/era.js';
 import { AgentError } from '../common/error.js';
@@ -45,6 +46,7 @@ export async function forceBoot(
   const { generation } = record;
   if (!isDryRun) {
     await discardReplica?.();
+    if (decision.discards_journal) await rm(vm.paths.journal, { force: true });
     // The CIB of a returning node could otherwise replace this one, together with the fencing constraint.
     if (absent.length > 0) await raiseAdminEpoch(eraOf(generation));
     await writeForcedBoot(vm.paths, record);
@@ -62,6 +64,8 @@ async function collectEvidence(vm: ConfiguredVm): Promise<ForceEvidence> {
   const replicated = new Set(writable.filter((disk) => disk.is_replicated).map(({ name }) => name));
   const stored = await new DurableStore(paths).load();
   const peer_disks = await peerStates(vm);
+  const has_shared = replicated.size < writable.length;
+  const hasJournal = stored?.journal !== undefined || (has_shared && values.failover_journal_mib > 0);
   return {
     resource,
     me,
@@ -74,7 +78,8 @@ async function collectEvidence(vm: ConfiguredVm): Promise<ForceEvidence> {
       (await hasInconsistentDisk(paths)) ||
       (await inconsistentNodes(vm)).has(me),
     has_replicated: replicated.size > 0,
-    has_shared: replicated.size < writable.length,
+    has_shared,
+    journal_path: hasJournal ? paths.journal : undefined,
     is_flush_strict: values.flush === 'strict',
     allow_unfenced: values.allow_unfenced,
     cluster: await clusterView(resource, me, limits.cluster_tool_ms, [...peer_disks.keys()]),

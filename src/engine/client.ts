@@ -18,6 +18,7 @@ import {
   type EngineEvent,
   type EngineStatus,
   type EpochLimits,
+  type JournalSettings,
   type LinkChange,
   type TuningChange,
 } from './messages.js';
@@ -92,10 +93,21 @@ export class EngineClient {
   /**
    * Durably stores the replica's pending disk writes. This must precede a new generation.
    * @param connections see {@link promote}
+   * @param journal receives the writes for the shared disks, because the old primary is not fenced
    */
-  async takeOverDisks(generation: number, timeoutMs: number, connections?: number): Promise<void> {
-    const known = connections === undefined ? {} : { connections };
+  async takeOverDisks(
+    generation: number,
+    timeoutMs: number,
+    connections?: number,
+    journal?: JournalSettings,
+  ): Promise<void> {
+    const known = { ...(connections !== undefined && { connections }), ...(journal && { journal }) };
     await this.#ask({ command: 'take-over-disks', generation, ...known }, emptyReply, timeoutMs);
+  }
+
+  /** Starts the merge of the failover journal. An engine without a guest refuses until the merge has ended. */
+  async mergeJournal(path: string): Promise<void> {
+    await this.#ask({ command: 'merge-journal', path }, emptyReply, limits.engine_command_ms);
   }
 
   /** @param connections the connection count at the time of the decision; the engine refuses if it has changed */

@@ -162,6 +162,15 @@ export const engineStatus = v.object({
   disks_refuse: v.optional(v.boolean(), false),
   /** A failed read of a replicated disk waits for a failover. The guest receives the error after a few seconds. */
   disks_unreadable: v.optional(v.boolean(), false),
+  /** Present while the shared disks lack the writes of a failover journal. `waiting`: for the fencing of the old primary. */
+  journal: v.optional(
+    v.object({
+      state: v.picklist(['waiting', 'merging']),
+      ...{ bytes: count, limit_bytes: count, pending_batches: count },
+      /** The failure of an operation that the engine retries. */
+      error: v.nullable(v.string()),
+    }),
+  ),
   /** How long the checkpoint in flight has waited for its ack, or the wait of the previous one if that is longer. */
   ack_wait_ms: v.optional(count, 0),
   /** A local disk replica is inconsistent, so the guest cannot boot from it. */
@@ -252,10 +261,18 @@ export type EngineEvent = v.InferOutput<typeof engineEvent>;
 
 const command = <Name extends string>(name: Name) => ({ ...envelope, command: v.literal(name) });
 const generation = v.pipe(v.number(), v.integer(), v.minValue(1));
+const journalSettings = v.strictObject({ path: v.string(), limit_bytes: count });
+export type JournalSettings = v.InferOutput<typeof journalSettings>;
 export const engineRequest = v.variant('command', [
   v.strictObject(command('status')),
   v.strictObject(command('subscribe')),
-  v.strictObject({ ...command('take-over-disks'), generation, connections: v.optional(count) }),
+  v.strictObject({
+    ...command('take-over-disks'),
+    generation,
+    connections: v.optional(count),
+    journal: v.optional(journalSettings),
+  }),
+  v.strictObject({ ...command('merge-journal'), path: v.string() }),
   v.strictObject({
     ...command('promote'),
     mode: v.picklist(['cold', 'hot']),

@@ -42,8 +42,8 @@ export interface WitnessEvidence {
   readonly refusal?: string | undefined;
   /** The peer is a member again, but Pacemaker has not probed it yet. */
   readonly has_rejoined?: boolean;
-  /** The guest has a writable shared disk. */
-  readonly has_shared_disks: boolean;
+  /** The guest has a writable shared disk, and no failover journal can take its writes. */
+  readonly do_disks_wait: boolean;
 }
 
 /** A snapshot of all inputs to a fencing decision. */

@@ -34,7 +34,7 @@ export function replaceableFencing(
   engine: EngineEvidence,
   cluster: ClusterView,
 ): string | undefined {
-  if (!witness?.is_armed || witness.hears_peer || witness.has_shared_disks) return undefined;
+  if (!witness?.is_armed || witness.hears_peer || witness.do_disks_wait) return undefined;
   if (engine.state !== 'in-sync' || engine.role_reversal) return undefined;
   const isFencingDue =
     cluster.nodes.get(witness.peer)?.awaits_fencing === true &&

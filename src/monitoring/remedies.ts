@@ -13,6 +13,8 @@ const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string) => 
     `repair this on ${node}; the guest moves by itself if another node can take over and has this network`,
   'network-missing': (node) => `repair this on ${node}`,
   'network-recovering': (_, resource) => `kemari status ${resource} --wait`,
+  'failover-journal': (node) =>
+    `keep ${node} running; if the fencing has failed, repair it: see "The failover journal" in docs/witness.md`,
   'peer-avoided': (node, resource) =>
     `repair ${node} or its sync link; to protect the guest at once, run: pcs resource update ${resource} max_delay=0`,
   'link-loss': (node) =>

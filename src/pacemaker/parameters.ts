@@ -106,6 +106,15 @@ of three to five nodes, also name all nodes: "n1 n2 n3". The two nodes of the VM
 Without a device, they use the first other node that answers. They read the key witness.key from the
 directory of the sync key. "kemari tune" sets this parameter.`,
   }),
+  failover_journal_mib: parameter({
+    kind: mebibytes(0, 2 ** 32),
+    fallback: '0',
+    short: 'Size of the failover journal (MiB)',
+    long: `With a witness, a guest with shared disks resumes before the old primary is fenced if this size is above 0.
+Until then, its writes go to a journal of this size in the state directory, and to as much memory. If the surviving
+node is destroyed within those seconds, the guest loses these writes. A guest whose journal is full waits for the
+fencing. "kemari tune --apply --failover-journal" sets 256.`,
+  }),
   sync_mode: parameter({
     kind: oneOf('adaptive', 'event', 'interval', 'compare'),
     fallback: 'adaptive',

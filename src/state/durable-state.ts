@@ -1,4 +1,4 @@
-import { mkdir, open, readFile } from 'node:fs/promises';
+import { access, mkdir, open, readFile, rm } from 'node:fs/promises';
 import { readFileSync } from 'node:fs';
 import * as v from 'valibot';
 import { AgentError, messageOf, quote, systemCodeOf } from '../common/error.js';
@@ -20,7 +20,8 @@ import { writeWithReserve } from './reserved-file.js';
  *       clean      the guest stopped cleanly on this node, and no newer state exists
  */
 export const durableState = v.strictObject({
-  version: v.literal(2),
+  /** 3 while `journal` is set, so that a release that would ignore the journal does not start. */
+  version: v.picklist([2, 3]),
   vm_uuid: v.pipe(v.string(), v.uuid()),
   generation: v.pipe(v.number(), v.integer(), v.minValue(0)),
   owner: v.nullable(v.string()),
@@ -29,6 +30,8 @@ export const durableState = v.strictObject({
   boot_id: v.string(),
   /** This node has promised never to promote a replica of this or an earlier generation. */
   outdated_through: v.pipe(v.number(), v.integer(), v.minValue(0)),
+  /** The shared disks lack the writes in the failover journal. This is the generation of the old primary. */
+  journal: v.optional(v.pipe(v.number(), v.integer(), v.minValue(0))),
 });
 export type DurableState = v.InferOutput<typeof durableState>;
 export type ReplicationState = DurableState['sync'];
@@ -63,7 +66,8 @@ export function sameState(one: DurableState, other: DurableState): boolean {
     one.role === other.role &&
     one.sync === other.sync &&
     one.boot_id === other.boot_id &&
-    one.outdated_through === other.outdated_through
+    one.outdated_through === other.outdated_through &&
+    one.journal === other.journal
   );
 }
 
@@ -101,7 +105,7 @@ export class DurableStore {
       throw new AgentError('state-unusable', corrupt(path, 'it is not JSON'), { cause: error });
     }
     const version = typeof json === 'object' && json !== null && 'version' in json ? json.version : undefined;
-    if (typeof version === 'number' && version > 2) {
+    if (typeof version === 'number' && version > 3) {
       throw new AgentError(
         'state-unusable',
         `${path} has unsupported version ${version}: install the newer kemari on this node again`,
@@ -115,7 +119,22 @@ export class DurableStore {
       const why = quote(parsed.issues[0].message);
       throw new AgentError('state-unusable', corrupt(path, `key "${key}": ${why}`));
     }
-    return parsed.output;
+    return await this.withoutMergedJournal(parsed.output);
+  }
+
+  /** The engine deletes the journal when it has merged it. So does an operator who gives its writes up. */
+  async withoutMergedJournal(state: DurableState): Promise<DurableState> {
+    const isGone = () =>
+      access(this.#paths.journal).then(
+        () => false,
+        (error: unknown) => systemCodeOf(error) === 'ENOENT',
+      );
+    return state.journal !== undefined && (await isGone()) ? { ...state, journal: undefined } : state;
+  }
+
+  /** Frees the space of a journal to which state.json no longer refers. Never throws. */
+  async removeJournal(): Promise<void> {
+    await rm(this.#paths.journal, { force: true }).catch(() => undefined);
   }
 
   /**
@@ -132,6 +151,7 @@ export class DurableStore {
     }
     const initial = initialState(vmUuid, copies);
     if (!found) return await this.write(initial);
+    if (found.journal === undefined) await this.removeJournal();
     // The operator may have wiped disks of unknown age since the last start.
     const sync = found.sync === 'unknown' ? initial.sync : found.sync;
     return await this.write({ ...found, role: 'secondary', sync });
@@ -139,7 +159,7 @@ export class DurableStore {
 
   /** @throws AgentError state-unusable: the file system is full, read-only or missing. The old state remains. */
   async write(state: DurableState): Promise<DurableState> {
-    const next = { ...state, boot_id: bootId() };
+    const next: DurableState = { ...state, version: state.journal === undefined ? 2 : 3, boot_id: bootId() };
     try {
       await this.#createFolder();
       await writeWithReserve(this.#paths.state, `${JSON.stringify(next, null, 2)}\n`, 0o600);

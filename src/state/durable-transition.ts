@@ -50,6 +50,11 @@ export function durableAfter(
   }
 }
 
+/** Whether a primary of a later generation than the journal's old primary has connected. It has written to the disks. */
+export function isJournalSuperseded(replaced: number, { state, generation }: EngineView): boolean {
+  return (state === 'receiving' || state === 'in-sync') && generation > replaced;
+}
+
 /** Whether this node has no record of any generation. */
 export function isNew({ sync }: Pick<DurableState, 'sync'>): boolean {
   return sync === 'none' || sync === 'unknown';

@@ -7,7 +7,7 @@ import { limits } from '../common/limits.js';
 import type { ResourcePaths } from '../common/paths.js';
 import { identify, type ProcessIdentity } from '../common/process-identity.js';
 import { initialState, sameState, type DurableState, type DurableStore } from './durable-state.js';
-import { durableAfter } from './durable-transition.js';
+import { durableAfter, isJournalSuperseded } from './durable-transition.js';
 import type { Launch } from './launch.js';
 import { SerialQueue } from '../common/serial-queue.js';
 import { writeProcessRecord } from './process-record.js';
@@ -80,9 +80,9 @@ export class StateStore {
   }
 
   /** Serializes updates, because a demote and the fencing coordinator write concurrently. */
-  #change(from: (known: DurableState) => DurableState): Promise<DurableState> {
+  #change(from: (known: DurableState) => DurableState | Promise<DurableState>): Promise<DurableState> {
     return this.#writes.run(async () => {
-      const next = from(this.known());
+      const next = await from(this.known());
       if (!sameState(this.known(), next)) await this.#write(next);
       return this.known();
     });
@@ -126,8 +126,23 @@ export class StateStore {
   }
 
   /** Persists the state that follows from this engine status. */
-  saveAfter(engine: EngineStatus): Promise<DurableState> {
-    return this.#change((known) => durableAfter(known, engine, this.#launch.node, engine.peer.node));
+  async saveAfter(engine: EngineStatus): Promise<DurableState> {
+    if (this.#durable?.journal !== undefined && isJournalSuperseded(this.#durable.journal, engine))
+      await this.discardJournal();
+    return await this.#change((known) => {
+      const next = durableAfter(known, engine, this.#launch.node, engine.peer.node);
+      // state.json was rebuilt while the guest runs on a journal.
+      if (engine.role === 'primary' && engine.journal)
+        return { ...next, journal: next.journal ?? engine.generation - 1 };
+      return this.#store.withoutMergedJournal(next);
+    });
+  }
+
+  /** Gives up a failover journal that must never reach the disks. @throws AgentError state-unusable */
+  async discardJournal(): Promise<void> {
+    await this.save({ journal: undefined });
+    await this.#store.removeJournal();
+    this.#log.warn('discarded the failover journal, because another node has run the guest since');
   }
 
   /**
@@ -142,13 +157,14 @@ export class StateStore {
       readonly generation: number;
       readonly sync: 'solo' | 'protected';
       readonly outdated_through?: number;
+      readonly journal?: number | undefined;
     },
     commandEngine: () => Promise<void>,
     obstacle: () => Promise<string | undefined> = () => Promise.resolve(undefined),
   ): Promise<void> {
     const before = this.known();
     // `#write` logs a failed rollback, and the next refresh corrects the file.
-    const rollBack = () => this.save(before).catch(() => undefined);
+    const rollBack = () => this.save({ journal: undefined, ...before }).catch(() => undefined);
     await this.save({ ...begun, owner: this.#launch.node, role: 'primary' });
     const why = await obstacle();
     if (why !== undefined) {

@@ -74,6 +74,7 @@ export class Supervisor {
       fencing: () => coordinator.runSteps(),
       blocked: () => this.#promoter.checkBlocked(),
       announce: () => witness.announce(),
+      journal: () => coordinator.mergeJournal(),
       report: () => state.cleanup.report(state.local),
       arming: () => witness.armer.step(),
       network: () => state.network.query(),

@@ -4,7 +4,14 @@ export type CommandLine = readonly [program: string, ...args: string[]];
 export interface Change {
   /** Identifies the kind of change. */
   readonly id:
-    'witness' | 'requires' | 'migration-threshold' | 'property' | 'ping-timers' | 'token' | 'quorum-device';
+    | 'witness'
+    | 'journal'
+    | 'requires'
+    | 'migration-threshold'
+    | 'property'
+    | 'ping-timers'
+    | 'token'
+    | 'quorum-device';
   readonly summary: string;
   readonly benefit: string;
   readonly risk: string;
@@ -20,7 +27,7 @@ export interface Change {
 /** A gain that `kemari tune --apply` does not take. */
 export interface Advice {
   /** Set if tune refuses this change because it is unsafe. */
-  readonly refused?: Exclude<Change['id'], 'migration-threshold' | 'property' | 'ping-timers'>;
+  readonly refused?: Exclude<Change['id'], 'journal' | 'migration-threshold' | 'property' | 'ping-timers'>;
   readonly reason: string;
   readonly next_step: string;
 }

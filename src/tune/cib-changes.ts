@@ -51,6 +51,23 @@ export function witnessRemoval(vms: readonly VmSettings[]): Change {
   };
 }
 
+export const JOURNAL_RISK =
+  "If the surviving node is destroyed before the old primary is fenced and the journal is merged, the guest loses those seconds' confirmed writes.";
+
+export function journalChange(vms: readonly VmSettings[]): Change {
+  const [name, mib] = ['failover_journal_mib', '256'];
+  return {
+    id: 'journal',
+    summary: `Set ${name}=${mib} for ${idsOf(vms)}`,
+    benefit:
+      'A guest with shared disks resumes before the fencing ends, and writes to a local journal until then.',
+    risk: JOURNAL_RISK,
+    other_resources: `During a failover, each journal takes up to ${mib} MiB of memory and of local disk space.`,
+    commands: vms.map(({ id }) => setOnPrimitive(id, [], name, mib)),
+    undo: vms.map(({ id, environment }) => setOnPrimitive(id, [], name, environment[`OCF_RESKEY_${name}`])),
+  };
+}
+
 /** The primitive's value overrides all others, and does not reach the other members of a group. */
 function metaChange(
   vms: readonly VmSettings[],

@@ -18,8 +18,10 @@ export interface VmEvidence {
   readonly issuer: string | undefined;
   /** Why the pair is not armed, if its instances report that. */
   readonly unarmed_reason: string | undefined;
-  /** Why a promotion must wait for the fencing with any settings. */
+  /** Why the disks make a promotion wait for the fencing. */
   readonly disk_wait: string | undefined;
+  /** A failover journal would remove that wait. */
+  readonly lacks_journal?: boolean;
   readonly waits: readonly FencingWait[];
   readonly promote_hazards: readonly PromoteHazard[];
 }

@@ -8,6 +8,8 @@ import { operationHazards } from '../pacemaker/hazards.js';
 import { topologyObstacle } from '../witness/topology.js';
 import type { Advice, Change, Proposal } from './change.js';
 import {
+  JOURNAL_RISK,
+  journalChange,
   propertyChange,
   requiresChange,
   requiresRemoval,
@@ -64,6 +66,7 @@ interface VmPlan {
   readonly gets_witness: boolean;
   /** With a witness, tune can remove every reason to wait for the fencing. */
   readonly can_be_early: boolean;
+  readonly gets_journal: boolean;
   readonly advice: readonly Advice[];
 }
 
@@ -88,7 +91,21 @@ function promoteObstacle(
   return hazard && { refused, reason: hazard.reason, next_step: hazard.next_step };
 }
 
-function planVm(evidence: TuneEvidence, vm: VmEvidence, settings: VmSettings): VmPlan {
+function diskAdvice({ id, disk_wait, lacks_journal }: VmEvidence): Advice {
+  return {
+    reason: `a failover of ${id} waits for the fencing: ${disk_wait ?? ''}`,
+    next_step: lacks_journal
+      ? `to resume the guest meanwhile, run: kemari tune --apply --failover-journal. ${JOURNAL_RISK}`
+      : 'replicated disks avoid that wait; see docs/storage.md',
+  };
+}
+
+function planVm(
+  evidence: TuneEvidence,
+  vm: VmEvidence,
+  settings: VmSettings,
+  wants_journal: boolean,
+): VmPlan {
   const is_supported = !topologyObstacle(evidence.cmap, evidence.settings.nodes.length);
   const keeps_witness = vm.has_witness && is_supported && !hasWrongIssuer(evidence, vm);
   const found = keeps_witness
@@ -104,21 +121,20 @@ function planVm(evidence: TuneEvidence, vm: VmEvidence, settings: VmSettings): V
       reason: `${vm.id} is not armed: ${vm.unarmed_reason}`,
       next_step: `kemari status ${vm.id}`,
     });
-  if (vm.disk_wait !== undefined)
-    advice.push({
-      reason: `a failover of ${vm.id} waits for the fencing: ${vm.disk_wait}`,
-      next_step: 'only replicated disks avoid that wait; see docs/storage.md',
-    });
+  const takes_journal = wants_journal && vm.lacks_journal === true;
+  const restart = takes_journal && keeps_witness ? reloadObstacle(settings) : undefined;
+  const do_disks_wait = vm.disk_wait !== undefined && (!takes_journal || restart !== undefined);
+  if (restart) advice.push({ reason: restart.reason, next_step: restart.next_step });
+  else if (do_disks_wait) advice.push(diskAdvice(vm));
   else
     for (const { cause, reason, next_step } of lasting)
       advice.push({ ...(cause === 'unfencing' && { refused: 'requires' }), reason, next_step });
   const unsafe = keeps_witness ? promoteObstacle(vm, 'requires') : undefined;
   if (unsafe) advice.push(unsafe);
-  return {
-    ...{ vm, settings, hosts, advice },
-    gets_witness: keeps_witness || hosts !== undefined,
-    can_be_early: vm.disk_wait === undefined && lasting.length === 0 && !unsafe,
-  };
+  const gets_witness = keeps_witness || hosts !== undefined;
+  const can_be_early = !do_disks_wait && lasting.length === 0 && !unsafe;
+  const gets_journal = takes_journal && gets_witness && can_be_early;
+  return { vm, settings, hosts, advice, gets_witness, can_be_early, gets_journal };
 }
 
 /** Tune never shortens the delay. */
@@ -153,10 +169,15 @@ function planQuorumLoss({ settings, cmap, properties }: TuneEvidence): Proposal 
   };
 }
 
-/** @param token_ms the value of `--token` */
-export function planTuning(evidence: TuneEvidence, token_ms?: number): Plan {
+/**
+ * @param token_ms the value of `--token`
+ * @param wants_journal `--failover-journal` was given
+ */
+export function planTuning(evidence: TuneEvidence, token_ms?: number, wants_journal = false): Plan {
   const plans = evidence.vms.flatMap((vm) =>
-    evidence.settings.vms.filter(({ id }) => id === vm.id).map((settings) => planVm(evidence, vm, settings)),
+    evidence.settings.vms
+      .filter(({ id }) => id === vm.id)
+      .map((settings) => planVm(evidence, vm, settings, wants_journal)),
   );
   const early = plans.filter(({ gets_witness, can_be_early }) => gets_witness && can_be_early);
   const witnesses = plans.flatMap(({ settings, hosts }) => (hosts ? [[settings, hosts] as const] : []));
@@ -179,6 +200,7 @@ export function planTuning(evidence: TuneEvidence, token_ms?: number): Plan {
   const unsupported = settingsOf(
     ({ vm, gets_witness, settings }) => vm.has_witness && !gets_witness && !reloadObstacle(settings),
   );
+  const journaled = settingsOf(({ gets_journal }) => gets_journal);
   const changes: Change[] = [
     ...quorum.changes,
     ...timing.changes,
@@ -186,6 +208,7 @@ export function planTuning(evidence: TuneEvidence, token_ms?: number): Plan {
     ...(reverted.length > 0 ? [requiresRemoval(reverted)] : []),
     ...(unsupported.length > 0 ? [witnessRemoval(unsupported)] : []),
     // The reloads run while Pacemaker's limits still apply.
+    ...(journaled.length > 0 ? [journalChange(journaled)] : []),
     ...(witnesses.length > 0 ? [witnessChange(witnesses)] : []),
     ...[...properties].map(([name, value]) => propertyChange(name, value, evidence.properties.get(name))),
     ...(requires.length > 0 ? [requiresChange(requires.map(({ settings }) => settings))] : []),

@@ -269,6 +269,7 @@ const REMEDIES: Record<ReasonCode, readonly [condition: keyof typeof REPORTS, no
     'network-missing': ['unready', '', /^repair this on n2$/],
     'network-recovering': ['unready', '', /^kemari status vm1 --wait$/],
     'peer-avoided': ['unprotected', ':n2', /^repair n2 .*pcs resource update vm1 max_delay=0$/],
+    'failover-journal': ['unprotected', '', /^keep n1 running; if the fencing has failed/],
     'link-loss': ['unhealthy', ':n2', /cables.*sync link to n2$/],
     'link-bandwidth': ['unhealthy', ':n2', /speed.*sync link to n2$/],
     'secondary-cpu': ['unhealthy', ':n2', /CPU limits on n2$/],

@@ -103,6 +103,22 @@ test.for<[string, Cluster, number | undefined, number[]]>([
   expect(gaps.flatMap(({ primary, secondary }) => [primary.total_ms, secondary.total_ms])).toEqual(expected);
 });
 
+test('a failover journal needs the flag, and a promotion that can be early', () => {
+  const vm = { disk_wait: 'a shared disk', lacks_journal: true };
+  const ids = (cluster: Cluster, wanted: boolean) =>
+    planTuning(evidenceOf({ vm, ...cluster }), undefined, wanted).changes.map(({ id }) => id);
+  expect(planTuning(evidenceOf({ vm })).advice[0]?.next_step).toMatch(/--failover-journal.*confirmed writes/);
+  expect(ids({}, true)).toEqual(expect.arrayContaining(['journal', 'witness', 'requires']));
+  expect(planTuning(evidenceOf({ vm }), undefined, true).vms[0]?.tuned.primary.total_ms).toBe(3100);
+  for (const found of [
+    ids({}, false),
+    ids({ qdevice: false }, true),
+    ids(SHARED_DISK, true),
+    ids({ meta: { requires: 'unfencing' } }, true),
+  ])
+    expect(found).not.toContain('journal');
+});
+
 test('the undo commands restore earlier values and delete new ones', () => {
   const cluster = {
     ...TUNED,

@@ -166,6 +166,10 @@ export const setupCommands: readonly Command[] = [
     ],
     switches: [
       { name: 'apply', summary: 'Make the changes on the running cluster, and print how to undo them' },
+      {
+        name: 'failover-journal',
+        summary: 'Also let guests with shared disks resume before the fencing ends',
+      },
       { name: 'json', summary: 'Print one JSON object' },
     ],
     examples: [
@@ -180,6 +184,7 @@ export const setupCommands: readonly Command[] = [
       (await import('../tune.js')).tune({
         apply: given.switches.has('apply'),
         json: given.switches.has('json'),
+        failover_journal: given.switches.has('failover-journal'),
         token: given.options.get('token')?.at(-1),
       }),
   },

@@ -50,6 +50,8 @@ export interface NewGeneration {
   readonly sync: 'solo' | 'protected';
   /** The generation of a primary that is not fenced yet. This node must never acknowledge its checkpoints again. */
   readonly outdated_through?: number;
+  /** See `DurableState`. */
+  readonly journal?: number | undefined;
 }
 
 export type Promotion =

@@ -1,6 +1,7 @@
 // The checks of `kemari force-boot`, and what it may lose. Pure.
 import { eraOf, startEra } from '../../common/era.js';
 import { fingerprintOf, type Candidate } from '../../config/candidate.js';
+import { judgeJournal } from '../../fencing/journal-rules.js';
 import { downReason, whyFencingIsUnreliable } from '../../fencing/proof.js';
 import type { ClusterView } from '../../pacemaker/cluster-view.js';
 import { CONSTRAINT_REMEDY, isRestoring } from '../../pacemaker/fencing-constraint.js';
@@ -24,6 +25,8 @@ export interface ForceEvidence extends FirstStartEvidence {
   /** With flush=memory, the secondary's disks may lack the last acknowledged epoch. */
   readonly is_flush_strict: boolean;
   readonly allow_unfenced: boolean;
+  /** The path of the failover journal, if this node has one or the parameters allow one. */
+  readonly journal_path?: string | undefined;
   readonly cluster: ClusterView;
   /** The record of an earlier forced boot on this node. */
   readonly earlier: ForcedBoot | undefined;
@@ -39,6 +42,8 @@ export type ForceDecision =
       readonly absent: readonly string[];
       /** What the boot may lose, one sentence each. */
       readonly losses: readonly string[];
+      /** Another node has written to the disks after this node's failover journal. */
+      readonly discards_journal: boolean;
     };
 
 export function decideForceBoot(evidence: ForceEvidence): ForceDecision {
@@ -68,7 +73,35 @@ export function decideForceBoot(evidence: ForceEvidence): ForceDecision {
     if (other) return covers(own, other) ? [] : [describeRejected(evidence, peer, other)];
     return describeLoss(evidence, record, peer, state) ?? [];
   });
-  return { kind: 'allow', record, absent, losses };
+  const discards_journal = isJournalSuperseded(evidence);
+  return {
+    kind: 'allow',
+    record,
+    absent,
+    losses: [...losses, ...describeJournal(evidence, absent)],
+    discards_journal,
+  };
+}
+
+function isJournalSuperseded({ me, durable: { journal }, peer_disks, cluster }: ForceEvidence): boolean {
+  if (journal === undefined) return false;
+  const { owner = me, generation = 0 } = cluster.constraint ?? {};
+  return judgeJournal(journal, peer_disks) === 'superseded' || (owner !== me && generation > journal);
+}
+
+function describeJournal(evidence: ForceEvidence, absent: readonly string[]): string[] {
+  const { me, durable, journal_path } = evidence;
+  if (isJournalSuperseded(evidence))
+    return [
+      `Another node has run the guest since. The guest loses the writes in the failover journal on ${me}.`,
+    ];
+  if (journal_path === undefined || absent.length === 0) return [];
+  const nodes = absent.join(' or ');
+  return [
+    durable.journal === undefined
+      ? `If ${nodes} failed during a failover, the guest loses the confirmed writes in the failover journal there.`
+      : `The boot merges the failover journal on ${me}. That corrupts the disks if the guest has run on ${nodes} since: in that case, delete ${journal_path} first.`,
+  ];
 }
 
 function localObstacle({ resource, me, local, is_inconsistent }: ForceEvidence): string | undefined {
@@ -96,6 +129,9 @@ function peerObstacle(evidence: ForceEvidence): string | undefined {
     if (state?.role === 'primary') return `${peer} runs the guest of ${resource}: there is nothing to force`;
     if (state?.role === 'replica')
       return `${peer} has a complete replica of ${resource}, which a boot would discard: run on ${peer}: kemari fence-peer ${resource} --dry-run`;
+    const ranLast = state?.owner === peer && state.generation > evidence.durable.generation;
+    if (ranLast && evidence.journal_path !== undefined && (state.sync === 'solo' || state.sync === 'clean'))
+      return `${peer} ran the guest last, and may have a failover journal with its last writes: run this command on ${peer}`;
     const { membership, role } = cluster.nodes.get(peer) ?? {};
     const isIdle = state !== undefined && membership === 'online' && role === 'unpromoted';
     if (isIdle || downReason(cluster, peer, allow_unfenced)) continue;
@@ -128,15 +164,16 @@ function describeRejected({ has_replicated }: ForceEvidence, peer: string, disks
 }
 
 function describeLoss(
-  { resource, me, cluster, has_replicated, is_flush_strict }: ForceEvidence,
+  { resource, me, cluster, has_replicated, is_flush_strict, journal_path }: ForceEvidence,
   record: ForcedBoot,
   peer: string,
   state: NodeState | undefined,
 ): string | undefined {
+  const strict = journal_path === undefined ? ' Shared disks lose nothing.' : '';
   const shared = is_flush_strict
-    ? 'Shared disks lose nothing.'
-    : 'With flush=memory, shared disks may lack the last acknowledged writes.';
-  if (!has_replicated) return state ? undefined : `Any guest memory on ${peer} is lost. ${shared}`;
+    ? strict
+    : ' With flush=memory, shared disks may lack the last acknowledged writes.';
+  if (!has_replicated) return state ? undefined : `Any guest memory on ${peer} is lost.${shared}`;
   const kept = `keeps its disks until you run kemari invalidate ${resource} there`;
   if (state) {
     const hasData = state.sync !== 'none' && state.sync !== 'blank';

@@ -11,7 +11,8 @@ export function dateFencings(cluster: ClusterView, status: EngineStatus | undefi
   const [now_ms, silence_ms] = [wallClock(), status?.peer.silence_ms ?? 0];
   const view = markRecentlyFenced(cluster, now_ms, silence_ms, hasGuest(status));
   // In these states, the peer had the other copy at the last contact.
-  const peer = status && ['protected', 'frozen', 'in-sync'].includes(status.state) ? status.peer.node : null;
+  const hadPeer = status && (['protected', 'frozen', 'in-sync'].includes(status.state) || status.journal);
+  const peer = hadPeer ? status.peer.node : null;
   return peer === null
     ? view
     : ignoreEarlierFencing(view, peer, now_ms - silence_ms - limits.fencing_record_slack_ms);

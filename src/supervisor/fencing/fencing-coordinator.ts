@@ -22,6 +22,7 @@ import {
 import { decideWatch, type Watch } from '../../fencing/decide-watch.js';
 import type { Evidence } from '../../fencing/evidence.js';
 import { explainDecision, explainEvidence, explainPromotion } from '../../fencing/explain.js';
+import { mayMergeJournal } from '../../fencing/journal-rules.js';
 import { outcomeOf, expectedOutcome, type Outcome } from '../../fencing/outcome.js';
 import { isLost } from '../../fencing/proof.js';
 import { formatToken } from '../../fencing/outdate-token.js';
@@ -180,6 +181,16 @@ export class FencingCoordinator {
     if (status?.role !== 'secondary') return false;
     const evidence = this.#evidence(status, await queryCluster(this.#parts, 'others'));
     return isStillBlocked(evidence, this.#parts.launch.resource);
+  }
+
+  /** Starts the merge of the guest's failover journal once the old primary can no longer write. */
+  async mergeJournal(): Promise<void> {
+    const session = this.#state.requireSession();
+    const status = await session.status();
+    if (status.journal?.state !== 'waiting') return;
+    const snapshot = await queryCluster(this.#parts, 'others', { max_ms: limits.cluster_tool_max_ms });
+    if (mayMergeJournal(this.#evidence(await session.status(), snapshot)))
+      await session.mergeJournal(this.#parts.paths.journal);
   }
 
   /** Creates the constraint if needed. The caller must then retry with new evidence. */

@@ -57,7 +57,9 @@ export class EarlyResume {
     if (engine.state !== 'handed-over' || engine.generation <= durable.outdated_through || !begun) return;
     this.#since = monotonic();
     await record();
-    await resumeGuest(session, this.#stateStore, begun, limits.engine_command_ms, engine.peer.connections);
+    await resumeGuest(session, this.#stateStore, begun, limits.engine_command_ms, {
+      connections: engine.peer.connections,
+    });
     this.#log.info({ mode: 'hot', ...begun }, 'resumed the guest after the switchover');
   }
 

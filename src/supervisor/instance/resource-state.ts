@@ -13,6 +13,7 @@ import { SerialQueue } from '../../common/serial-queue.js';
 import { FailureCleanup } from './failure-cleanup.js';
 import { ReplicaWatch } from '../health/replica-watch.js';
 import { NetworkWatch } from '../network/network-watch.js';
+import { JournalKeeper } from '../journal/journal-keeper.js';
 import { EarlyResume } from './early-resume.js';
 import type { SupervisorParts } from '../cluster/parts.js';
 import { limits } from '../../common/limits.js';
@@ -32,6 +33,7 @@ export class ResourceState {
   readonly replica: ReplicaWatch;
   readonly network: NetworkWatch;
   readonly earlyResume: EarlyResume;
+  readonly journal: JournalKeeper;
   readonly cleanup: FailureCleanup;
   /** Serializes the steps that a demote waits for while it occupies the main queue. */
   readonly duringDemotion = new SerialQueue();
@@ -46,6 +48,7 @@ export class ResourceState {
     this.network = new NetworkWatch(parts);
     this.replica = new ReplicaWatch({ readMachine, onChange: () => store.emit('stale'), log });
     this.earlyResume = new EarlyResume(stateStore, log);
+    this.journal = new JournalKeeper(parts);
     this.local = new LocalEngine(parts, this.earlyResume, this.health);
     this.cleanup = new FailureCleanup(parts);
   }

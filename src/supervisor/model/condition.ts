@@ -32,6 +32,7 @@ export interface ConditionEvidence {
     | 'last_error'
     | 'last_error_cause'
     | 'avoided_peers'
+    | 'journal'
   >;
   /** Why a health check or the guest agent indicates a broken guest. */
   readonly guest_problem?: Problem | string | undefined;
@@ -48,8 +49,8 @@ export function conditionOf(evidence: ConditionEvidence): Condition | undefined 
   if (!runsGuest(state)) return undefined;
   return deriveProtection(state, {
     crashed: crash === null ? undefined : crashReason(crash),
-    unhealthy: diskProblem(engine) ?? linkProblem(engine) ?? guest_problem,
-    replication: avoidance(engine) ?? lastError(engine),
+    unhealthy: journalProblem(engine) ?? diskProblem(engine) ?? linkProblem(engine) ?? guest_problem,
+    replication: journalWait(engine) ?? avoidance(engine) ?? lastError(engine),
   });
 }
 
@@ -75,6 +76,18 @@ function avoidance({
     reason: last_error === null ? reason : `${reason}; also, ${last_error}`,
     cause: { code: 'peer-avoided', node },
   };
+}
+
+function journalWait({ journal }: ConditionEvidence['engine']): Problem | undefined {
+  const doing = journal?.state === 'waiting' ? 'waits for the fencing of the old primary' : 'is being merged';
+  return journal && { reason: `the failover journal ${doing}`, cause: { code: 'failover-journal' } };
+}
+
+function journalProblem({ journal }: ConditionEvidence['engine']): Problem | undefined {
+  if (!journal || (journal.error === null && journal.bytes < journal.limit_bytes)) return undefined;
+  const awaited = journal.state === 'waiting' ? 'the fencing of the old primary' : 'its merge';
+  const reason = journal.error ?? `the failover journal is full, and the guest's writes wait for ${awaited}`;
+  return { reason, cause: { code: 'failover-journal' } };
 }
 
 function diskProblem(engine: ConditionEvidence['engine']): Problem | string | undefined {

@@ -39,6 +39,11 @@ export const SCHEDULE = {
   },
   blocked: ({ blocked_at }, last, now) => after(blocked_at, last, fencingPollMs(blocked_at ?? now, now)),
   announce: ({ unfenced }, last) => after(unfenced?.at, last, limits.announce_ms),
+  journal(model, last) {
+    const { state, journal } = model.observation?.engine ?? {};
+    const isWaiting = isActive(model) && journal?.state === 'waiting' && state !== 'in-sync';
+    return isWaiting ? last.ended_at + limits.journal_poll_ms : Infinity;
+  },
   report: ({ report_at }, last) => Math.max(report_at ?? Infinity, last.ended_at + limits.report_poll_ms),
   arming({ arming_at }, last, now) {
     if (arming_at === undefined) return Infinity;

@@ -173,7 +173,8 @@ export class Promoter {
     const timeoutMs = Math.max(deadline - monotonic(), 1);
     if (mode === 'hot') await this.#resume(engine, { generation, sync }, unfenced, timeoutMs);
     else {
-      await stateStore.beginGeneration({ generation, sync }, () =>
+      await this.#state.journal.recover(session, this.#state.bootWatch.peers);
+      await stateStore.beginGeneration({ generation, sync, journal: undefined }, () =>
         session.promote('cold', generation, timeoutMs),
       );
     }
@@ -191,13 +192,19 @@ export class Promoter {
     const [session, { stateStore }, { tickets }] = [this.#state.requireSession(), this.#parts, this.#witness];
     if (unfenced === undefined) {
       this.#witness.reportLatePromotion();
-      const resume = () => resumeGuest(session, stateStore, begun, timeoutMs);
+      // Only a parked guest needs its journal. That of an interrupted promotion would overwrite later writes.
+      const late = engine.state === 'parked' ? begun : { ...begun, journal: undefined };
+      const resume = () => resumeGuest(session, stateStore, late, timeoutMs);
       // A primary that has handed the guest over cannot use the grant.
       await (engine.state === 'in-sync' ? tickets.withGrant('proven', resume) : resume());
       return;
     }
-    const early = { ...begun, outdated_through: engine.generation };
-    await tickets.withGrant('early', () => resumeGuest(session, stateStore, early, timeoutMs));
+    await this.#state.journal.resumeWith(engine, (journal) => {
+      const early = { ...begun, outdated_through: engine.generation, journal: journal && engine.generation };
+      return tickets.withGrant('early', () =>
+        resumeGuest(session, stateStore, early, timeoutMs, { journal }),
+      );
+    });
     this.#parts.store.holdCibWrites(limits.cib_hold_promotion_ms);
     this.#parts.store.update({ unfenced: { node: unfenced, at: monotonic() } });
   }

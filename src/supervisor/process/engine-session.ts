@@ -150,6 +150,10 @@ export class EngineSession {
     return withEngine(this.#paths.engine_socket, (engine) => engine.outdate(through));
   }
 
+  mergeJournal(path: string): Promise<void> {
+    return withEngine(this.#paths.engine_socket, (engine) => engine.mergeJournal(path));
+  }
+
   acceptGenerations({ first, last }: GenerationRange): Promise<void> {
     return withEngine(this.#paths.engine_socket, (engine) => engine.acceptGenerations(first, last));
   }

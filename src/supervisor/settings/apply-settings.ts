@@ -2,6 +2,7 @@
 // itself, and a group that fails keeps its previous values.
 import { AgentError, messageOf } from '../../common/error.js';
 import { limitsOf, tuningOf } from '../../config/engine-spec.js';
+import { requireJournalStaysUsable } from '../../config/journal-obstacle.js';
 import { checkScripts, type ScriptParameter } from '../../config/scripts.js';
 import {
   coldBootNames,
@@ -55,8 +56,9 @@ const GROUPS: readonly Group[] = [
     apply: ({ engine }, { allow_unfenced }) => engine.setLaunch({ allow_unfenced }),
   },
   {
-    names: ['boot_elsewhere'],
-    async apply({ engine, launch }, { boot_elsewhere }) {
+    names: ['boot_elsewhere', 'failover_journal_mib'],
+    async apply({ engine, launch }, { boot_elsewhere, failover_journal_mib }) {
+      requireJournalStaysUsable({ boot_elsewhere, failover_journal_mib });
       if (boot_elsewhere && launch.copies !== 'none')
         throw new AgentError('bad-parameter', 'boot_elsewhere=true needs shared disks: remove it');
       await engine.setLaunch({ boot_elsewhere });

@@ -149,7 +149,10 @@ export class SettingsReconciler {
     // A reload must not wait for name lookups or for a witness.
     const values = valuesOf(launch.resource, applied.values);
     store.update({ max_delay_ms: values.max_delay / 1000 });
-    void this.#witnessUpdates.run(() => this.#witness.configure(values));
+    void this.#witnessUpdates.run(async () => {
+      await this.#state.journal.configure(values.failover_journal_mib);
+      await this.#witness.configure(values);
+    });
   }
 
   async #firstRecord(): Promise<SettingsRecord> {

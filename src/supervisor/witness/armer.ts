@@ -97,11 +97,9 @@ export class Armer {
     const { own, heartbeat } = this.#tickets;
     if (!this.#settings && !isBound(own)) return undefined;
     const armed = this.#isSteady && !this.#lacksMajority && partnerOf(this.#state.local.seen) !== undefined;
-    const [shared] = this.#parts.launch.shared_disks;
     return {
       ...{ armed, host: heartbeat ? (own?.host ?? null) : null, reason: armed ? null : this.#reason },
-      failover_waits:
-        shared === undefined ? null : `the old primary may still write to the shared disk ${shared}`,
+      failover_waits: this.#state.journal.whyWait(this.#state.local.seen) ?? null,
     };
   }
 

@@ -14,7 +14,7 @@ export interface DisarmEvidence {
 
 /**
  * A peer that has used the grant has written to the shared disks. The guest's page cache and file system journal on this
- * node are then older than its disks. A secondary never uses the grant with such disks before the primary is fenced.
+ * node are then older than its disks. A secondary never writes to such disks before the primary is fenced.
  * @returns the reason for a refusal, with the remedy
  */
 export function whyNotDisarm({

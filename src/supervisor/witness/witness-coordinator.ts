@@ -101,7 +101,7 @@ export class WitnessCoordinator {
       is_armed,
       hears_peer: !this.#isPeerSuspect && heartbeat?.view?.granted !== own.side,
       refusal,
-      has_shared_disks: this.#parts.launch.shared_disks.length > 0,
+      do_disks_wait: this.#state.journal.whyWait(engine) !== undefined,
     };
   }
 
@@ -171,7 +171,10 @@ export class WitnessCoordinator {
   /** Warns if Pacemaker has kept an armed replica waiting until the primary was fenced. */
   reportLatePromotion(): void {
     const waited_ms = this.#peer_silent_ms;
-    if (waited_ms >= limits.late_promotion_ms && this.#parts.launch.shared_disks.length === 0)
+    if (
+      waited_ms >= limits.late_promotion_ms &&
+      this.#state.journal.whyWait(this.#state.local.seen) === undefined
+    )
       this.#parts.log.warn(
         { waited_ms },
         'the pair was armed, but the promotion waited for the fencing: run kemari tune',

@@ -29,6 +29,7 @@ export const VALUES: Readonly<Record<ParameterName, Values>> = {
   key: { lasting: [OTHER_KEY], unusable: ['/etc/kemari/missing.key'] },
   // No witness runs in this cluster, so the pair is not armed.
   witness: { brief: ['n1 n2 n3'] },
+  failover_journal_mib: { brief: ['64'] },
   sync_mode: { lasting: ['event', 'interval', 'compare'] },
   commit: { lasting: ['sync'] },
   latency_budget: { lasting: ['0', '20ms'] },

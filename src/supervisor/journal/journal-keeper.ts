@@ -1,0 +1,90 @@
+import { bounded } from '../../common/bounded.js';
+import { AgentError, messageOf } from '../../common/error.js';
+import { limits } from '../../common/limits.js';
+import { journalObstacle, sharedDiskWait } from '../../config/journal-obstacle.js';
+import { EngineRefusal } from '../../engine/client.js';
+import type { EngineStatus, JournalSettings } from '../../engine/messages.js';
+import { judgeJournal } from '../../fencing/journal-rules.js';
+import type { NodeStates } from '../../state/attribute.js';
+import { readSpec } from '../../state/launch.js';
+import type { SupervisorParts } from '../cluster/parts.js';
+import type { EngineSession } from '../process/engine-session.js';
+
+/** Decides whether a promotion can use a failover journal, and recovers one that a crash has left. */
+export class JournalKeeper {
+  readonly #parts: SupervisorParts;
+  #limit_bytes = 0;
+  /** Null if the disks permit a journal. Undefined until they have been inspected. */
+  #obstacle: string | null | undefined;
+  /** The engine could not create a journal after it had lost this connection. */
+  #failedAfter: number | undefined;
+
+  constructor(parts: SupervisorParts) {
+    this.#parts = parts;
+  }
+
+  /** Applies the parameter. Never throws. */
+  async configure(failover_journal_mib: number): Promise<void> {
+    const { launch, paths, log } = this.#parts;
+    this.#limit_bytes = failover_journal_mib * 2 ** 20;
+    if (this.#limit_bytes === 0 || launch.shared_disks.length === 0 || this.#obstacle !== undefined) return;
+    try {
+      const shared = (await readSpec(paths)).machine.disks.filter(
+        (one) => !one.read_only && one.marks === null,
+      );
+      const found = bounded('inspecting the shared disks', journalObstacle(shared), limits.host_probe_ms);
+      this.#obstacle = (await found) ?? null;
+    } catch (error) {
+      log.warn(`failed to check the disks for a failover journal: ${messageOf(error)}`);
+    }
+  }
+
+  /** Why the shared disks make a failover wait for the fencing, if they do. */
+  whyWait(engine: EngineStatus | undefined): string | undefined {
+    const [shared] = this.#parts.launch.shared_disks;
+    if (shared === undefined) return undefined;
+    if (this.#limit_bytes === 0) return `${sharedDiskWait(shared)}; see: kemari tune`;
+    if (this.#obstacle !== null) return this.#obstacle ?? 'the shared disks have not been inspected yet';
+    if (engine?.accel === 'xen') return 'a guest on Xen has no failover journal';
+    const hasFailed = engine !== undefined && engine.peer.connections === this.#failedAfter;
+    return hasFailed ? 'the failover journal cannot be created: see the log' : undefined;
+  }
+
+  /**
+   * Runs a promotion that precedes the fencing.
+   * @param resume receives undefined if the guest has no shared disk
+   * @throws AgentError unavailable: there is no journal, and the next attempt waits for the fencing
+   */
+  async resumeWith(
+    engine: EngineStatus,
+    resume: (journal: JournalSettings | undefined) => Promise<void>,
+  ): Promise<void> {
+    const { launch, paths, stateStore } = this.#parts;
+    if (launch.shared_disks.length === 0) return resume(undefined);
+    const obstacle = this.whyWait(engine);
+    if (obstacle !== undefined) throw new AgentError('unavailable', obstacle);
+    try {
+      await resume({ path: paths.journal, limit_bytes: this.#limit_bytes });
+    } catch (error) {
+      // An engine of release 0.4.0 rejects the request. A journal may also take the last space for state.json.
+      const isRefused = error instanceof EngineRefusal && error.engine_code !== 'engine-failed';
+      if (!isRefused && error !== stateStore.failure) throw error;
+      this.#failedAfter = engine.peer.connections;
+      throw new AgentError('unavailable', `the guest waits for the fencing: ${messageOf(error)}`, {
+        cause: error,
+      });
+    }
+  }
+
+  /**
+   * Merges or discards a journal before a cold boot. No other node may run the guest.
+   * @throws AgentError unavailable: the merge is still running; refused: the journal does not fit the disks
+   */
+  async recover(session: EngineSession, peers: NodeStates): Promise<void> {
+    const { paths, stateStore } = this.#parts;
+    const { journal } = stateStore.known();
+    if (journal === undefined) return;
+    if (judgeJournal(journal, peers) === 'superseded') await stateStore.discardJournal();
+    else await session.mergeJournal(paths.journal);
+  }
+}
