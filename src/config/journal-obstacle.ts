@@ -2,6 +2,7 @@
 import { AgentError } from '../common/error.js';
 import { isEncrypted, nameOfSource, type DiskStorage } from '../domain/disk-source.js';
 import { mountContaining } from '../host/mounts.js';
+import { isExecutable } from '../host/qemu.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
 
 /** These file systems block a reader until they have recovered the failed node. */
@@ -21,6 +22,8 @@ export async function journalObstacle(disks: readonly DiskStorage[]): Promise<st
     const { source } = disk;
     const name = nameOfSource(source);
     if (isEncrypted(disk)) return `the shared disk ${name} is encrypted, and a failover journal is not`;
+    if (source.kind === 'rbd' && !(await isExecutable('/usr/bin/rbd')))
+      return `a failover journal for ${name} needs the command rbd: install ceph-common`;
     const fstype = source.kind === 'local' ? (await mountContaining(source.path)).fstype : '';
     if (BLOCKING_FILE_SYSTEMS.test(fstype))
       return `the shared disk ${name} is on ${fstype}, which blocks until it has recovered the failed node`;

@@ -6,10 +6,11 @@ export interface ExportEvidence {
   readonly me: string;
   /** An instance runs on this node. */
   readonly is_active: boolean;
+  /** The newest state may exist on one node only, in a replica or in a failover journal. */
   readonly is_replicated: boolean;
   /** A resync or a restore has not finished on this node. */
   readonly is_inconsistent: boolean;
-  readonly durable: Pick<DurableState, 'generation' | 'owner'> | undefined;
+  readonly durable: Pick<DurableState, 'generation' | 'owner' | 'journal'> | undefined;
   readonly peers: NodeStates;
 }
 
@@ -20,6 +21,8 @@ export function whyNotNewest(evidence: ExportEvidence): string | undefined {
     return `${resource} is not stopped: run pcs resource disable ${resource}-clone --wait`;
   if (evidence.is_inconsistent)
     return `a resync or a restore of ${resource} has not finished on ${me}: complete it, or run this on the other node`;
+  if (durable?.journal !== undefined)
+    return `the shared disks of ${resource} lack the writes in a failover journal: start the resource, and stop it again`;
   if (!evidence.is_replicated) return undefined;
   const [newer] = [...peers].find(([, peer]) => (peer?.generation ?? 0) > (durable?.generation ?? 0)) ?? [];
   const last = newer ?? durable?.owner ?? me;

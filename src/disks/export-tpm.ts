@@ -28,7 +28,9 @@ export async function exportTpm(vm: ConfiguredVm): Promise<Exported> {
     resource: paths.resource,
     me: node,
     is_active: await isActiveHere(vm),
-    is_replicated: vm.disks.some(({ name, is_replicated }) => name === 'tpm' && is_replicated),
+    is_replicated:
+      vm.values.failover_journal_mib > 0 ||
+      vm.disks.some(({ name, is_replicated }) => name === 'tpm' && is_replicated),
     is_inconsistent: isRestoreIncomplete(paths) || (await hasInconsistentDisk(paths)),
     durable: await new DurableStore(paths).load(),
     peers: await peerStates(vm),

@@ -40,6 +40,11 @@ export async function invalidate(vm: ConfiguredVm, force: boolean): Promise<Inva
   await requireNoRunningRestore(paths);
   if (isRestoreIncomplete(paths) && vm.disks.some((disk) => !disk.is_replicated && !disk.read_only))
     throw new AgentError('refused', 'a shared disk may be partly restored: see docs/troubleshooting.md');
+  if ((await new DurableStore(paths).load().catch(() => undefined))?.journal !== undefined)
+    throw new AgentError(
+      'refused',
+      `${node} has a failover journal with writes for the shared disks: boot ${resource} here first, or delete ${paths.journal} to lose them`,
+    );
   const evidence = await gatherEvidence(vm, disks, force);
   const [primary] = [...evidence.peers].find(([, state]) => state?.role === 'primary') ?? [];
   if (evidence.local === 'active' && primary !== undefined) {

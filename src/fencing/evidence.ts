@@ -43,7 +43,7 @@ export interface WitnessEvidence {
   /** The peer is a member again, but Pacemaker has not probed it yet. */
   readonly has_rejoined?: boolean;
   /** The guest has a writable shared disk, and no failover journal can take its writes. */
-  readonly do_disks_wait: boolean;
+  readonly waits_for_fencing: boolean;
 }
 
 /** A snapshot of all inputs to a fencing decision. */

@@ -34,7 +34,7 @@ export function replaceableFencing(
   engine: EngineEvidence,
   cluster: ClusterView,
 ): string | undefined {
-  if (!witness?.is_armed || witness.hears_peer || witness.do_disks_wait) return undefined;
+  if (!witness?.is_armed || witness.hears_peer || witness.waits_for_fencing) return undefined;
   if (engine.state !== 'in-sync' || engine.role_reversal) return undefined;
   const isFencingDue =
     cluster.nodes.get(witness.peer)?.awaits_fencing === true &&

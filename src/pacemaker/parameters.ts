@@ -111,9 +111,9 @@ directory of the sync key. "kemari tune" sets this parameter.`,
     fallback: '0',
     short: 'Size of the failover journal (MiB)',
     long: `With a witness, a guest with shared disks resumes before the old primary is fenced if this size is above 0.
-Until then, its writes go to a journal of this size in the state directory, and to as much memory. If the surviving
-node is destroyed within those seconds, the guest loses these writes. A guest whose journal is full waits for the
-fencing. "kemari tune --apply --failover-journal" sets 256.`,
+Until then, its writes go to a journal in the state directory. They wait for the fencing if the journal reaches
+this size. The node needs twice this size, in free space and in memory. If it is destroyed before it has merged the
+journal, the guest loses those writes. "kemari tune --apply --failover-journal" sets 256.`,
   }),
   sync_mode: parameter({
     kind: oneOf('adaptive', 'event', 'interval', 'compare'),

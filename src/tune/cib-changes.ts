@@ -62,7 +62,7 @@ export function journalChange(vms: readonly VmSettings[]): Change {
     benefit:
       'A guest with shared disks resumes before the fencing ends, and writes to a local journal until then.',
     risk: JOURNAL_RISK,
-    other_resources: `During a failover, each journal takes up to ${mib} MiB of memory and of local disk space.`,
+    other_resources: `During a failover, each journal takes up to ${2 * Number(mib)} MiB of memory and of local disk space.`,
     commands: vms.map(({ id }) => setOnPrimitive(id, [], name, mib)),
     undo: vms.map(({ id, environment }) => setOnPrimitive(id, [], name, environment[`OCF_RESKEY_${name}`])),
   };

@@ -91,12 +91,12 @@ function promoteObstacle(
   return hazard && { refused, reason: hazard.reason, next_step: hazard.next_step };
 }
 
-function diskAdvice({ id, disk_wait, lacks_journal }: VmEvidence): Advice {
+function diskAdvice({ id, disk_wait }: VmEvidence, offers_journal: boolean): Advice {
   return {
     reason: `a failover of ${id} waits for the fencing: ${disk_wait ?? ''}`,
-    next_step: lacks_journal
+    next_step: offers_journal
       ? `to resume the guest meanwhile, run: kemari tune --apply --failover-journal. ${JOURNAL_RISK}`
-      : 'replicated disks avoid that wait; see docs/storage.md',
+      : 'a failover journal or replicated disks can avoid that wait; see docs/witness.md',
   };
 }
 
@@ -121,19 +121,19 @@ function planVm(
       reason: `${vm.id} is not armed: ${vm.unarmed_reason}`,
       next_step: `kemari status ${vm.id}`,
     });
-  const takes_journal = wants_journal && vm.lacks_journal === true;
-  const restart = takes_journal && keeps_witness ? reloadObstacle(settings) : undefined;
-  const do_disks_wait = vm.disk_wait !== undefined && (!takes_journal || restart !== undefined);
+  const unsafe = keeps_witness ? promoteObstacle(vm, 'requires') : undefined;
+  const gets_witness = keeps_witness || hosts !== undefined;
+  const is_unhindered = lasting.length === 0 && !unsafe;
+  const offers_journal = vm.lacks_journal === true && gets_witness && is_unhindered;
+  const restart = offers_journal && wants_journal ? reloadObstacle(settings) : undefined;
+  const gets_journal = offers_journal && wants_journal && !restart;
   if (restart) advice.push({ reason: restart.reason, next_step: restart.next_step });
-  else if (do_disks_wait) advice.push(diskAdvice(vm));
-  else
+  else if (vm.disk_wait !== undefined && !gets_journal) advice.push(diskAdvice(vm, offers_journal));
+  if (vm.disk_wait === undefined || vm.lacks_journal)
     for (const { cause, reason, next_step } of lasting)
       advice.push({ ...(cause === 'unfencing' && { refused: 'requires' }), reason, next_step });
-  const unsafe = keeps_witness ? promoteObstacle(vm, 'requires') : undefined;
   if (unsafe) advice.push(unsafe);
-  const gets_witness = keeps_witness || hosts !== undefined;
-  const can_be_early = !do_disks_wait && lasting.length === 0 && !unsafe;
-  const gets_journal = takes_journal && gets_witness && can_be_early;
+  const can_be_early = (vm.disk_wait === undefined || gets_journal) && is_unhindered;
   return { vm, settings, hosts, advice, gets_witness, can_be_early, gets_journal };
 }
 

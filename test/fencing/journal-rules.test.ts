@@ -57,9 +57,10 @@ describe('force-boot', () => {
   test.each<[string, Partial<ForceEvidence>, boolean]>([
     ['loses the confirmed writes in the failover journal there', oldPrimary, false],
     ['delete /state/failover.journal first', {}, false],
+    ['The boot merges', { cluster: cluster({ constraint: constraintOf('n2', 6) }, fenced) }, false],
     [
       'loses the writes in the failover journal on n1',
-      { cluster: cluster({ constraint: constraintOf('n2', 6) }, fenced) },
+      { cluster: cluster({ constraint: constraintOf('n2', 7) }, fenced) },
       true,
     ],
     [

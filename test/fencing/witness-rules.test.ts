@@ -21,7 +21,7 @@ import {
 
 const lost: NodeView = { ...unclear, awaits_fencing: true };
 const armed = (peer: string, change: Partial<WitnessEvidence> = {}) => ({
-  witness: { peer, is_armed: true, do_disks_wait: false, ...change },
+  witness: { peer, is_armed: true, waits_for_fencing: false, ...change },
 });
 const primaryIs = (view: NodeView, change = {}) =>
   constraintOfPrimary(8, view, { constraint: undefined, ...change });
@@ -40,7 +40,7 @@ test('the grant replaces the fencing of a lost primary, whose attributes may sti
 test.each<[string, Partial<Evidence>]>([
   ['without a witness', { witness: undefined }],
   ['if the pair is not armed', armed('n1', { is_armed: false })],
-  ['with a shared disk', armed('n1', { do_disks_wait: true })],
+  ['with a shared disk', armed('n1', { waits_for_fencing: true })],
   ['without quorum', { quorate: false }],
   ['while the primary joins', primaryIs(unclear)],
   ['if fencing does not cut the power', primaryIs(lost, { non_power_agent: 'fence_scsi' })],

@@ -117,6 +117,8 @@ test('a failover journal needs the flag, and a promotion that can be early', () 
     ids({ meta: { requires: 'unfencing' } }, true),
   ])
     expect(found).not.toContain('journal');
+  const { advice } = planTuning(evidenceOf({ vm, meta: { requires: 'unfencing' } }));
+  expect(JSON.stringify(advice)).not.toContain('--failover-journal');
 });
 
 test('the undo commands restore earlier values and delete new ones', () => {

@@ -231,6 +231,9 @@ impl<W: AsFd> EventLoop<W> {
                 (self.callbacks.set_log_level)(level.into());
                 return client.send(&Reply::new(id, Outcome::Ok(OkBody::Empty)));
             }
+            Command::MergeJournal { .. } if self.shared_status.journal().start_merge() => {
+                return client.send(&Reply::new(id, Outcome::Ok(OkBody::Empty)));
+            }
             _ => {}
         }
         if client.pending_commands == MAX_PENDING_COMMANDS {

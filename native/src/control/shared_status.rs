@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::messages::Status;
 use crate::alive::{Alive, millis};
+use crate::disk::JournalHandle;
 use crate::network::Report;
 
 /// Later than any time, so that no wait results from it.
@@ -29,6 +30,7 @@ struct Shared {
     /// How long the previous checkpoint waited for its ack.
     acked_after_ms: AtomicU64,
     network: OnceLock<Report>,
+    journal: Mutex<JournalHandle>,
 }
 
 impl SharedStatus {
@@ -42,6 +44,7 @@ impl SharedStatus {
             captured_ms: AtomicU64::new(NO_CHECKPOINT),
             acked_after_ms: AtomicU64::new(0),
             network: OnceLock::new(),
+            journal: Mutex::default(),
         };
         Self {
             shared: Arc::new(shared),
@@ -51,6 +54,24 @@ impl SharedStatus {
     /// Includes the results of the network watch in each snapshot.
     pub fn include_network(&self, report: Report) {
         self.shared.network.get_or_init(|| report);
+    }
+
+    /// Includes this failover journal in each snapshot, until it is merged or closed.
+    pub fn include_journal(&self, journal: JournalHandle) {
+        *self
+            .shared
+            .journal
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = journal;
+    }
+
+    /// The last journal that was included.
+    pub fn journal(&self) -> JournalHandle {
+        self.shared
+            .journal
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Records a data thread heartbeat. This is cheap enough for every loop iteration.
@@ -112,7 +133,7 @@ impl SharedStatus {
         self.beat();
     }
 
-    /// The status with `data_thread_idle_ms`, `disks_wait_ms`, `disks_unreadable`, `ack_wait_ms`, `ports` and `peer.silence_ms` as of now.
+    /// The status with `data_thread_idle_ms`, `disks_wait_ms`, `disks_unreadable`, `ack_wait_ms`, `journal`, `ports` and `peer.silence_ms` as of now.
     pub fn snapshot(&self) -> Status {
         let mut status = self.lock().clone();
         status.data_thread_idle_ms = self.shared.alive.idle_ms();
@@ -128,6 +149,7 @@ impl SharedStatus {
         status.ack_wait_ms = in_flight_ms.max(self.shared.acked_after_ms.load(Ordering::Relaxed));
         status.disks_wait_ms = status.disks_wait_ms.max(waited_ms);
         status.disks_unreadable = self.shared.alive.is_unreadable();
+        status.journal = self.journal().status();
         if let Some(report) = self.shared.network.get() {
             status.ports = report.ports();
             status.ports_error = report.error();

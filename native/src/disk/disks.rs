@@ -32,7 +32,7 @@ use super::frontend::chip_image::ChipImage;
 use super::frontend::device::Device;
 use super::frontend::overlay::Overlay;
 use super::frontend::server::serve;
-use super::journal::{JournalError, JournalSettings, JournalStatus};
+use super::journal::{JournalError, JournalHandle, JournalSettings};
 use super::replication::sending::marked;
 use super::shared::{GuestIoError, Mode, Shared};
 use super::storage::{Storage, TakeOverError};
@@ -234,7 +234,7 @@ impl Storage for Disks {
 
     fn take_over(&self, last: &Writes, others: OtherHolders) -> Result<(), TakeOverError> {
         match others {
-            OtherHolders::Gone => self.store_received()?,
+            OtherHolders::Gone | OtherHolders::Closed => self.store_received()?,
             // A cold start has no use for an unfinished resync.
             OtherHolders::Live => {
                 self.finish_receiving(DISK_IO_TIMEOUT)?;
@@ -270,16 +270,16 @@ impl Storage for Disks {
         &self,
         last: &Writes,
         settings: &JournalSettings,
-    ) -> Result<(), JournalError> {
+    ) -> Result<JournalHandle, JournalError> {
         (self.open_journaled(last, settings)).inspect_err(|_| self.abandon_take_over())
     }
 
-    fn journal(&self) -> Option<JournalStatus> {
-        self.journal_status()
+    fn has_journal(&self) -> bool {
+        self.is_journaling()
     }
 
-    fn merge_journal(&self, left_at: Option<&Path>) -> Result<(), JournalError> {
-        self.start_merge(left_at)
+    fn recover_journal(&self, path: &Path) -> Result<JournalHandle, JournalError> {
+        self.load_journal(path)
     }
 
     fn abandon_take_over(&self) {

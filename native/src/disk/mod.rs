@@ -29,7 +29,7 @@ pub use disks::{Disks, IoState};
 pub use frontend::chip::Chip;
 pub use frontend::overlay::Overlay;
 pub use frontend::server;
-pub use journal::{JournalError, JournalSettings, JournalStatus};
+pub use journal::{JournalError, JournalHandle, JournalSettings, JournalStatus};
 pub use replication::batch::batch_charge_max;
 pub use replication::bitmap::{Bitmap, BitmapError, Contents, chunk_bytes};
 pub use replication::bitmap_file::{DiskReplicaState, PreviousState};

@@ -11,7 +11,7 @@ use super::backend::lock::{LockHolder, OtherHolders};
 use super::backend::store_error::StoreError;
 use super::backend::writeback_error::WritebackError;
 use super::changes::record::ChangeRecord;
-use super::journal::{JournalError, JournalSettings, JournalStatus};
+use super::journal::{JournalError, JournalHandle, JournalSettings};
 use super::replication::copies::DiskReplicas;
 use super::shared::GuestIoError;
 use super::writeback::pace::Load;
@@ -74,22 +74,22 @@ pub trait Storage: DiskReplicas {
         &self,
         _last: &Writes,
         _settings: &JournalSettings,
-    ) -> Result<(), JournalError> {
+    ) -> Result<JournalHandle, JournalError> {
         let (store, why) = ("this storage".to_owned(), "it has no files".to_owned());
         Err(JournalError::Unsupported { store, why })
     }
 
-    /// The failover journal, until it is merged or closed. The shared disks lack its writes.
-    fn journal(&self) -> Option<JournalStatus> {
-        None
+    /// Whether the shared disks lack the writes of an open failover journal.
+    fn has_journal(&self) -> bool {
+        false
     }
 
-    /// Starts the merge of the failover journal, unless it has begun. Without an open journal, loads the one at `left_at`.
+    /// Opens the journal that an earlier engine has left at `path`, if there is one. It then waits for its merge.
     ///
     /// # Errors
     /// If that journal cannot be loaded, or no longer fits the disks.
-    fn merge_journal(&self, _left_at: Option<&Path>) -> Result<(), JournalError> {
-        Ok(())
+    fn recover_journal(&self, _path: &Path) -> Result<JournalHandle, JournalError> {
+        Ok(JournalHandle::default())
     }
 
     /// Closes the backends after a take-over that has not resumed the guest, and deletes its journal.

@@ -179,7 +179,6 @@ impl Cluster {
                 Command::EnterSolo {
                     generation,
                     connections,
-                    ..
                 },
                 Outcome::Ok(_),
             ) => {
@@ -198,6 +197,7 @@ impl Cluster {
                 Command::TakeOverDisks {
                     generation,
                     connections,
+                    ..
                 },
                 Outcome::Ok(_),
             ) => self.order(node, hot_promote(generation, connections)),

@@ -66,6 +66,9 @@ fn qemu_img(arguments: &[&str], files: &[&Path]) {
 fn as_qcow2(raw: &Path) -> PathBuf {
     let image = raw.with_extension("qcow2");
     qemu_img(&["convert", "-O", "qcow2"], &[raw, &image]);
+    // An image cannot grow behind an NBD server.
+    let file = fs::File::options().write(true).open(&image);
+    (file.and_then(|file| file.set_len(20 << 20))).expect("extend the image");
     image
 }
 
@@ -200,6 +203,41 @@ fn guest_keeps_its_journal_and_gets_no_replica_until_the_merge() {
         survivor.kill();
         returned.promote("hot", 4).expect("resume");
         verifier.check();
+    });
+}
+
+/// QEMU cannot pause the guest before the blocked write ends, and the data thread waits for that pause.
+#[test]
+fn merge_starts_while_a_full_journal_blocks_a_demotion() {
+    in_guest_lab(|lab| {
+        let store = store(lab);
+        let (primary, survivor, mut verifier) =
+            protect(&[1, 2].map(|node| with_disk(spec(lab, node), &store)));
+        primary.kill();
+        resume_early(lab, &survivor, 1);
+        for number in 20..22 {
+            writeln!(verifier.stream, "note {number}").expect("send the request");
+        }
+        survivor.wait_status("a blocked write", |status| {
+            status["disks_wait_ms"].as_u64() > Some(500)
+        });
+        let demotion = survivor.command_async(json!({"command": "demote", "timeout_ms": 1}));
+        survivor.wait_status("the pause", |status| {
+            status["disks_wait_ms"].as_u64() > Some(2000)
+        });
+        assert!(!demotion.is_finished());
+
+        merge(lab, &survivor);
+        assert_eq!(
+            demotion.join().expect("no panic").expect("demote")["demoted"],
+            "parked"
+        );
+        survivor.promote("hot", 3).expect("unpark");
+        assert_eq!(
+            [verifier.read_reply(), verifier.read_reply()],
+            ["note 20\n", "note 21\n"]
+        );
+        assert_eq!(stored(&store), 22);
     });
 }
 

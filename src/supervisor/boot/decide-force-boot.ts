@@ -86,7 +86,8 @@ export function decideForceBoot(evidence: ForceEvidence): ForceDecision {
 function isJournalSuperseded({ me, durable: { journal }, peer_disks, cluster }: ForceEvidence): boolean {
   if (journal === undefined) return false;
   const { owner = me, generation = 0 } = cluster.constraint ?? {};
-  return judgeJournal(journal, peer_disks) === 'superseded' || (owner !== me && generation > journal);
+  // A frozen old primary claims the next generation before it knows whether it may start it.
+  return judgeJournal(journal, peer_disks) === 'superseded' || (owner !== me && generation > journal + 1);
 }
 
 function describeJournal(evidence: ForceEvidence, absent: readonly string[]): string[] {

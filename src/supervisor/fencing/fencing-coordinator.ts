@@ -185,9 +185,9 @@ export class FencingCoordinator {
 
   /** Starts the merge of the guest's failover journal once the old primary can no longer write. */
   async mergeJournal(): Promise<void> {
-    const session = this.#state.requireSession();
-    const status = await session.status();
-    if (status.journal?.state !== 'waiting') return;
+    // A guest that shuts down for a stop also needs the merge.
+    const { session } = this.#state.local;
+    if (!session || (await session.status()).journal?.state !== 'waiting') return;
     const snapshot = await queryCluster(this.#parts, 'others', { max_ms: limits.cluster_tool_max_ms });
     if (mayMergeJournal(this.#evidence(await session.status(), snapshot)))
       await session.mergeJournal(this.#parts.paths.journal);

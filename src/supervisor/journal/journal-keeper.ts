@@ -1,3 +1,5 @@
+import { existsSync } from 'node:fs';
+import { statfs } from 'node:fs/promises';
 import { bounded } from '../../common/bounded.js';
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
@@ -25,18 +27,27 @@ export class JournalKeeper {
 
   /** Applies the parameter. Never throws. */
   async configure(failover_journal_mib: number): Promise<void> {
-    const { launch, paths, log } = this.#parts;
+    const { launch, log } = this.#parts;
     this.#limit_bytes = failover_journal_mib * 2 ** 20;
-    if (this.#limit_bytes === 0 || launch.shared_disks.length === 0 || this.#obstacle !== undefined) return;
+    if (this.#limit_bytes === 0 || launch.shared_disks.length === 0) return;
     try {
-      const shared = (await readSpec(paths)).machine.disks.filter(
-        (one) => !one.read_only && one.marks === null,
-      );
-      const found = bounded('inspecting the shared disks', journalObstacle(shared), limits.host_probe_ms);
-      this.#obstacle = (await found) ?? null;
+      this.#obstacle = await bounded('inspecting the disks', this.#findObstacle(), limits.host_probe_ms);
     } catch (error) {
       log.warn(`failed to check the disks for a failover journal: ${messageOf(error)}`);
     }
+  }
+
+  async #findObstacle(): Promise<string | null> {
+    const { launch, paths } = this.#parts;
+    const { disks } = (await readSpec(paths)).machine;
+    const obstacle = await journalObstacle(
+      disks.filter(({ read_only, marks }) => !read_only && marks === null),
+    );
+    if (obstacle !== undefined) return obstacle;
+    // The engine reserves room for the writes during the merge too.
+    const [{ bfree, bsize }, needed_bytes] = [await statfs(paths.state_dir), 2 * this.#limit_bytes];
+    if (bfree * bsize >= needed_bytes || existsSync(paths.journal)) return null;
+    return `a failover journal needs ${needed_bytes / 2 ** 20} MiB in ${paths.state_dir}: free space on ${launch.node}`;
   }
 
   /** Why the shared disks make a failover wait for the fencing, if they do. */

@@ -83,11 +83,16 @@ function journalWait({ journal }: ConditionEvidence['engine']): Problem | undefi
   return journal && { reason: `the failover journal ${doing}`, cause: { code: 'failover-journal' } };
 }
 
-function journalProblem({ journal }: ConditionEvidence['engine']): Problem | undefined {
-  if (!journal || (journal.error === null && journal.bytes < journal.limit_bytes)) return undefined;
-  const awaited = journal.state === 'waiting' ? 'the fencing of the old primary' : 'its merge';
-  const reason = journal.error ?? `the failover journal is full, and the guest's writes wait for ${awaited}`;
-  return { reason, cause: { code: 'failover-journal' } };
+function journalProblem({ journal, disks_wait_ms }: ConditionEvidence['engine']): Problem | undefined {
+  const cause = { code: 'failover-journal' } as const;
+  if (journal?.error) return { reason: journal.error, cause };
+  if (journal?.state !== 'waiting') return undefined;
+  const fencing = 'for the fencing of the old primary';
+  if (journal.bytes >= journal.limit_bytes)
+    return { reason: `the failover journal is full, and the guest's writes wait ${fencing}`, cause };
+  return disks_wait_ms >= limits.disk_errors_ms
+    ? { reason: `a disk request of the guest waits ${fencing}`, cause }
+    : undefined;
 }
 
 function diskProblem(engine: ConditionEvidence['engine']): Problem | string | undefined {

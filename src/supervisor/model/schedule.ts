@@ -41,7 +41,7 @@ export const SCHEDULE = {
   announce: ({ unfenced }, last) => after(unfenced?.at, last, limits.announce_ms),
   journal(model, last) {
     const { state, journal } = model.observation?.engine ?? {};
-    const isWaiting = isActive(model) && journal?.state === 'waiting' && state !== 'in-sync';
+    const isWaiting = model.phase !== 'lost' && journal?.state === 'waiting' && state !== 'in-sync';
     return isWaiting ? last.ended_at + limits.journal_poll_ms : Infinity;
   },
   report: ({ report_at }, last) => Math.max(report_at ?? Infinity, last.ended_at + limits.report_poll_ms),

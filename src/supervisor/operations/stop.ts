@@ -3,6 +3,7 @@ import { limits } from '../../common/limits.js';
 import type { ShutdownMode } from '../../engine/power-off.js';
 import type { FencingCoordinator } from '../fencing/fencing-coordinator.js';
 import type { ResourceState } from '../instance/resource-state.js';
+import { awaitMerge } from '../journal/await-merge.js';
 import { requestEarlyShutdown, shutDownGuest } from './shut-down-guest.js';
 import { stopEngine } from './stop-engine.js';
 import type { SupervisorParts } from '../cluster/parts.js';
@@ -65,6 +66,7 @@ export class Stopper {
           const hasOutdateNotice = (generation: number) => this.#coordinator.hasOutdateNotice(generation);
           await shutDownGuest(session, { ...this.#parts, hasOutdateNotice }, deadline, isAsked, mode);
         }
+        if (!wasLost) await awaitMerge(session, deadline);
         const graceful = await stopEngine(session, this.#parts, local);
         if (graceful) local.noteWritesSettled();
         await cleanup.end(session);

@@ -101,7 +101,7 @@ export class WitnessCoordinator {
       is_armed,
       hears_peer: !this.#isPeerSuspect && heartbeat?.view?.granted !== own.side,
       refusal,
-      do_disks_wait: this.#state.journal.whyWait(engine) !== undefined,
+      waits_for_fencing: this.#state.journal.whyWait(engine) !== undefined,
     };
   }
 

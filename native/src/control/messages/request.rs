@@ -40,8 +40,8 @@ pub enum Command {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         journal: Option<JournalSettings>,
     },
-    /// Write the failover journal to the shared disks, which no other host may write to any more. A primary replies at once.
-    /// An empty secondary answers `disk-unavailable` until the journal is merged.
+    /// Write the failover journal to the shared disks, which no other host may write to any more. A running guest's merge
+    /// continues after the reply. An empty secondary answers `disk-unavailable` until the journal is merged.
     MergeJournal {
         /// Where an earlier engine has left the journal. A primary merges its own.
         path: PathBuf,

@@ -28,6 +28,8 @@ pub enum OtherHolders {
     /// The cluster has stopped or fenced them, so their locks are ignored. A file server can keep a failed host's locks for
     /// more than a minute.
     Gone,
+    /// Like `Gone`, but the last holder has closed the image, so no storage server keeps a lock for it.
+    Closed,
 }
 
 /// The holder of a conflicting lock.
@@ -92,7 +94,7 @@ impl Lock {
         let theirs = permissions.iter().map(|permission| DENY_BASE + permission);
         let mut theirs =
             theirs.chain([WRITE, RESIZE].map(|permission| PERMISSION_BASE + permission));
-        if others == OtherHolders::Gone
+        if others != OtherHolders::Live
             || !theirs.any(|byte| is_locked(&file, byte).unwrap_or(false))
         {
             return Ok(Ok(Some(Self { file, bytes: ours })));

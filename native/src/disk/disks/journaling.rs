@@ -1,4 +1,4 @@
-//! Starts, merges and closes the failover journal of a guest's shared disks.
+//! Starts and closes the failover journal of a guest's shared disks.
 
 use std::path::Path;
 use std::sync::{Arc, MutexGuard, PoisonError};
@@ -9,21 +9,17 @@ use crate::disk::backend::lock::OtherHolders;
 use crate::disk::backend::store::Store;
 use crate::disk::frontend::chip;
 use crate::disk::journal::{
-    Journal, JournalError, JournalSettings, JournalStatus, JournaledDisk, merge,
+    Journal, JournalError, JournalHandle, JournalSettings, JournaledDisk, merge,
 };
 use crate::disk::shared::Shared;
 use crate::disk::writeback::apply::{Stores, replay_for_promotion};
 use crate::disk::writeback::writes::Writes;
 
-/// A journal in use.
+/// A journal and the thread that merges it.
 #[derive(Debug)]
 pub(super) struct Journaling {
     journal: Arc<Journal>,
-    /// The guest's number of each disk of the journal.
-    numbers: Vec<usize>,
-    /// A cold boot respects the locks of other users.
-    others: OtherHolders,
-    merge: Option<JoinHandle<()>>,
+    merge: JoinHandle<()>,
 }
 
 impl Disks {
@@ -32,8 +28,8 @@ impl Disks {
             .journaling
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        // Dropping the journal frees its memory.
-        journaling.take_if(|one| one.merge.as_ref().is_some_and(JoinHandle::is_finished));
+        // Dropping a merged journal frees its memory.
+        journaling.take_if(|one| one.merge.is_finished());
         journaling
     }
 
@@ -42,7 +38,7 @@ impl Disks {
         &self,
         last: &Writes,
         settings: &JournalSettings,
-    ) -> Result<(), JournalError> {
+    ) -> Result<JournalHandle, JournalError> {
         self.store_received()?;
         let (stores, others) = (&self.shared.stores, OtherHolders::Gone);
         let numbers: Vec<_> = (0..stores.len())
@@ -58,75 +54,76 @@ impl Disks {
         replay_for_promotion(stores, last, Stores::Copies)?;
         let readers = open_twins(&self.shared, &numbers, true, others)?;
         let journal = Arc::new(Journal::create(settings, readers, &numbers, last)?);
-        *self.journaling() = Some(Journaling {
-            journal: Arc::clone(&journal),
-            numbers: numbers.clone(),
-            others,
-            merge: None,
-        });
+        self.await_merge(&journal, numbers.clone(), others)?;
         for (disk, number) in numbers.into_iter().enumerate() {
-            if journal.delays_reads(disk) && self.chip(number).is_some() {
+            let is_chip = self.chip(number).is_some();
+            if is_chip && journal.delays_reads(disk) {
                 return Err(unsupported(
                     &stores[number],
                     "the old primary may be changing it".into(),
                 ));
             }
             let journal = Arc::clone(&journal);
-            stores[number].open_on(Box::new(JournaledDisk { journal, disk }));
+            stores[number].open_on(Box::new(JournaledDisk {
+                journal,
+                disk,
+                is_chip,
+            }));
         }
-        Ok(chip::load(&self.shared)?)
+        chip::load(&self.shared)?;
+        Ok(JournalHandle::of(&journal))
     }
 
-    pub(super) fn journal_status(&self) -> Option<JournalStatus> {
-        Some(self.journaling().as_ref()?.journal.status())
-    }
-
-    pub(super) fn start_merge(&self, left_at: Option<&Path>) -> Result<(), JournalError> {
-        let mut journaling = self.journaling();
-        if let (None, Some(path)) = (&*journaling, left_at) {
-            *journaling =
-                Journal::load(path, &self.shared.stores)?.map(|(journal, numbers)| Journaling {
-                    journal: Arc::new(journal),
-                    numbers,
-                    others: OtherHolders::Live,
-                    merge: None,
-                });
+    pub(super) fn load_journal(&self, path: &Path) -> Result<JournalHandle, JournalError> {
+        if let Some(one) = &*self.journaling() {
+            return Ok(JournalHandle::of(&one.journal));
         }
-        let Some(one) = journaling.as_mut().filter(|one| one.merge.is_none()) else {
-            return Ok(());
+        let Some((journal, numbers)) = Journal::load(path, &self.shared.stores)? else {
+            return Ok(JournalHandle::default());
         };
-        let (shared, journal) = (Arc::clone(&self.shared), Arc::clone(&one.journal));
-        let (numbers, others) = (one.numbers.clone(), one.others);
-        tracing::info!(
-            bytes = journal.status().bytes,
-            "merging the failover journal"
-        );
+        let journal = Arc::new(journal);
+        // A cold boot respects the locks of other users.
+        self.await_merge(&journal, numbers, OtherHolders::Live)?;
+        Ok(JournalHandle::of(&journal))
+    }
+
+    /// Starts the thread that merges `journal` into the guest's disks `numbers`, once its handle permits that.
+    fn await_merge(
+        &self,
+        journal: &Arc<Journal>,
+        numbers: Vec<usize>,
+        others: OtherHolders,
+    ) -> Result<(), JournalError> {
+        let (shared, theirs) = (Arc::clone(&self.shared), Arc::clone(journal));
         let run = move || {
-            if merge(&journal, || open_twins(&shared, &numbers, false, others)).is_some() {
-                for (twin, number) in journal.stores().iter().zip(numbers) {
+            if merge(&theirs, || open_twins(&shared, &numbers, false, others)).is_some() {
+                for (twin, number) in theirs.stores().iter().zip(numbers) {
                     shared.stores[number].take_backend_of(twin);
                 }
                 tracing::info!("merged the failover journal");
             }
         };
-        let spawned = thread::Builder::new()
+        let merge = thread::Builder::new()
             .name("disk-merge".to_owned())
             .spawn(run);
-        // The supervisor repeats its command while the journal waits.
-        one.merge =
-            (spawned.inspect_err(|error| tracing::warn!(%error, "failed to start the merge"))).ok();
+        *self.journaling() = Some(Journaling {
+            journal: Arc::clone(journal),
+            merge: merge.map_err(JournalError::Thread)?,
+        });
         Ok(())
+    }
+
+    pub(super) fn is_journaling(&self) -> bool {
+        self.journaling().is_some()
     }
 
     /// Ends the use of the journal. With `is_abandoned`, also deletes its file.
     pub(super) fn close_journal(&self, is_abandoned: bool) {
-        let Some(Journaling { journal, merge, .. }) = self.journaling().take() else {
+        let Some(Journaling { journal, merge }) = self.journaling().take() else {
             return;
         };
         journal.close();
-        if let Some(merge) = merge {
-            let _ = merge.join();
-        }
+        let _ = merge.join();
         if is_abandoned {
             journal.abandon();
         }

@@ -17,6 +17,8 @@ pub struct JournaledDisk {
     pub journal: Arc<Journal>,
     /// The number of the disk in the journal.
     pub disk: usize,
+    /// A chip ignores the size limit, because QEMU holds its global lock while it waits for one.
+    pub is_chip: bool,
 }
 
 impl JournaledDisk {
@@ -36,9 +38,15 @@ impl JournaledDisk {
         content: Content,
         through: impl FnOnce(&Store) -> io::Result<()>,
     ) -> io::Result<()> {
-        let is_full = |state: &State| state.log.bytes() as u64 >= self.journal.settings.limit_bytes;
-        let waits =
-            |state: &State| state.phase == Phase::Finishing || state.credit < 0 || is_full(state);
+        let settings = &self.journal.settings;
+        let waits = |state: &State| {
+            let reaches = |limit_bytes| !self.is_chip && state.log.bytes() as u64 >= limit_bytes;
+            match state.phase {
+                Phase::Waiting | Phase::Opening => reaches(settings.limit_bytes),
+                Phase::Merging => state.credit < 0 || reaches(settings.max_bytes()),
+                _ => true,
+            }
+        };
         let Some(mut state) = self.admit(waits)? else {
             return through(&self.journal.stores()[self.disk]);
         };

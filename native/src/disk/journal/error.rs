@@ -38,7 +38,7 @@ pub enum JournalError {
     },
     /// Something has changed an image since the journal was created.
     #[error(
-        "{store} was modified after the failover: delete {path} to boot without the journal's writes, or only if nothing but the old primary wrote to it, run: touch {path}.apply"
+        "{store} was modified after the failover, so {path} may not fit it: see \"The failover journal\" in docs/witness.md"
     )]
     DiskModified {
         /// The backend name.
@@ -54,6 +54,9 @@ pub enum JournalError {
         /// The reason.
         why: String,
     },
+    /// The thread for the merge cannot be started.
+    #[error("cannot start a thread for the failover journal: raise the task limit")]
+    Thread(#[source] io::Error),
     /// A backend cannot be opened.
     #[error(transparent)]
     Open(#[from] StoreError),

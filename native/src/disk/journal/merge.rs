@@ -10,10 +10,15 @@ use crate::disk::backend::store::Store;
 use crate::disk::writeback::apply::{Stores, apply, replay_for_promotion};
 use crate::disk::writeback::writes::Writes;
 
-/// Merges and deletes `journal`. No other host may write to the disks any more. `open` opens them for writing. Failures are
+/// Waits for the permission to merge `journal`, then merges and deletes it. `open` opens the disks for writing. Failures are
 /// retried. Returns `None` if the journal was closed first.
 pub fn merge(journal: &Journal, open: impl Fn() -> Result<Vec<Store>, JournalError>) -> Option<()> {
-    journal.advance(Phase::Opening);
+    let state = journal.wait_while(|state| state.phase == Phase::Waiting);
+    if state.phase == Phase::Closed {
+        return None;
+    }
+    tracing::info!(bytes = state.log.bytes(), "merging the failover journal");
+    drop(state);
     let mut stores = journal
         .stores
         .write()

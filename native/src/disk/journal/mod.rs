@@ -12,6 +12,7 @@
 mod backing;
 mod error;
 mod file;
+mod handle;
 mod log;
 mod merge;
 mod record;
@@ -20,9 +21,10 @@ mod unsettled;
 
 pub(super) use backing::JournaledDisk;
 pub use error::JournalError;
+pub use handle::{JournalHandle, JournalStatus};
 pub(super) use merge::merge;
 pub(super) use state::Journal;
-pub use state::{JournalSettings, JournalStatus};
+pub use state::JournalSettings;
 
 #[cfg(test)]
 mod tests;

@@ -24,34 +24,14 @@ use crate::report;
 pub struct JournalSettings {
     /// A file on local storage.
     pub path: PathBuf,
-    /// From this size on, the guest's writes wait for the end of the merge.
+    /// From this size on, the guest's writes wait for the fencing. The journal can grow to twice this size during the merge.
     pub limit_bytes: u64,
 }
 
-/// The phase of a journal, as the status shows it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum JournalState {
-    /// The old primary is not known to be fenced.
-    Waiting,
-    /// The writes are on their way to the shared disks.
-    Merging,
-}
-
-/// A journal that is not merged yet.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct JournalStatus {
-    /// The phase.
-    pub state: JournalState,
-    /// The size of the writes.
-    pub bytes: u64,
-    /// See [`JournalSettings::limit_bytes`].
-    pub limit_bytes: u64,
-    /// The batches of writes whose merge has not begun.
-    pub pending_batches: u64,
-    /// The failure of an operation that is being retried.
-    pub error: Option<String>,
+impl JournalSettings {
+    pub(super) fn max_bytes(&self) -> u64 {
+        self.limit_bytes.saturating_mul(2)
+    }
 }
 
 /// See the diagram in `mod.rs`. Every phase can change to `Closed`.
@@ -73,7 +53,7 @@ pub(super) struct State {
     unsynced: Vec<Record>,
     /// During the merge, the guest may add one batch for every two merged ones. The merge therefore catches up.
     pub credit: isize,
-    error: Option<String>,
+    pub error: Option<String>,
 }
 
 impl State {
@@ -107,7 +87,7 @@ impl Journal {
     ) -> Result<Self, JournalError> {
         let disks = stores.iter().map(|store| Record::Disk(origin(store)));
         let records: Vec<_> = disks.chain(first_batch(epoch, numbers)).collect();
-        let file = JournalFile::create(&settings.path, settings.limit_bytes, &records)?;
+        let file = JournalFile::create(&settings.path, settings.max_bytes(), &records)?;
         let mut log = Log::default();
         records.into_iter().for_each(|record| log.note(record));
         Ok(Self::new(settings.clone(), stores, file, log))
@@ -184,11 +164,13 @@ impl Journal {
         !self.unsettled[disk].is_empty()
     }
 
-    /// A phase never goes back.
-    pub(super) fn advance(&self, phase: Phase) {
+    /// A phase never goes back. Returns whether it has changed.
+    pub(super) fn advance(&self, phase: Phase) -> bool {
         let mut state = self.lock();
+        let is_later = phase > state.phase;
         state.phase = state.phase.max(phase);
         self.changed.notify_all();
+        is_later
     }
 
     /// Makes all appended records durable.
@@ -235,20 +217,6 @@ impl Journal {
     /// Deletes the journal of a guest that has not resumed. A later journal replaces a file that remains.
     pub fn abandon(&self) {
         let _ = file::delete(&self.settings.path);
-    }
-
-    pub fn status(&self) -> JournalStatus {
-        let state = self.lock();
-        JournalStatus {
-            state: match state.phase {
-                Phase::Waiting => JournalState::Waiting,
-                _ => JournalState::Merging,
-            },
-            bytes: state.log.bytes() as u64,
-            limit_bytes: self.settings.limit_bytes,
-            pending_batches: state.log.closed.len() as u64,
-            error: state.error.clone(),
-        }
     }
 }
 

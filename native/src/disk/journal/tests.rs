@@ -72,8 +72,8 @@ impl Site {
     }
 
     fn merge(&self, disks: &Disks) -> Result<(), JournalError> {
-        disks.merge_journal(Some(&self.path("journal")))?;
-        eventually(|| disks.journal().is_none());
+        disks.recover_journal(&self.path("journal"))?.start_merge();
+        eventually(|| !disks.has_journal());
         assert!(!self.path("journal").exists());
         Ok(())
     }
@@ -122,7 +122,7 @@ fn the_disk_changes_only_in_the_merge() {
 }
 
 #[test]
-fn a_full_journal_delays_writes_until_the_merge_has_ended() {
+fn a_full_journal_delays_writes_until_the_merge() {
     let site = Site::new();
     let disks = site.resume(1);
     thread::scope(|scope| {
@@ -169,13 +169,17 @@ fn recovery_refuses_a_modified_image_until_the_operator_permits_it() {
     thread::sleep(Duration::from_millis(20));
     overwrite(&site.path("b"), [7; BLOCKS]);
     let disks = site.disks(&["a", "b"]);
-    let refusal = site.merge(&disks).expect_err("modified").to_string();
+    let refused = site.merge(&disks);
+    assert!(
+        matches!(refused, Err(JournalError::DiskModified { .. })),
+        "{refused:?}"
+    );
     assert_eq!(site.image(), [7; BLOCKS]);
-    let (_, permit) = refusal.rsplit_once("touch ").expect("a remedy");
-    fs::write(permit, "").expect("touch");
+    let permit = site.path("journal.apply");
+    fs::write(&permit, "").expect("touch");
     site.merge(&disks).expect("merge");
     assert_eq!(
-        (&site.image()[..3], Path::new(permit).exists()),
+        (&site.image()[..3], permit.exists()),
         (&[1, 2, 7][..], false)
     );
 }

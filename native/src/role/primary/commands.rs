@@ -68,10 +68,8 @@ impl<P: Ports> Primary<P> {
                 self.check_disks(reply);
             }
             Command::TakeOverDisks { .. } => reply.error(ErrorCode::WrongRole, ALREADY_HAS_GUEST),
-            Command::MergeJournal { .. } => match self.guest.disks().merge_journal(None) {
-                Ok(()) => reply.ok(OkBody::Empty),
-                Err(error) => reply.error(ErrorCode::EngineFailed, report::chain(&error)),
-            },
+            // The control thread has started the merge already.
+            Command::MergeJournal { .. } => reply.ok(OkBody::Empty),
             Command::Promote {
                 mode, generation, ..
             } => self.unpark(engine, mode, generation, reply)?,
@@ -125,7 +123,7 @@ impl<P: Ports> Primary<P> {
             Command::AvoidPeer {} => self.avoid_peer(engine, reply),
             Command::AcceptPeers {} => self.accept_peers(reply),
             Command::Announce {} => self.announce(reply),
-            Command::ResizeDisk { .. } if self.guest.disks().journal().is_some() => reply.error(
+            Command::ResizeDisk { .. } if self.guest.disks().has_journal() => reply.error(
                 ErrorCode::WrongRole,
                 "cannot resize a disk during a failover: wait until the failover journal is merged",
             ),
@@ -204,7 +202,7 @@ impl<P: Ports> Primary<P> {
 
     /// A parked guest has no pending writes. Only checks that the disks can be opened; promote reopens them.
     fn check_disks(&self, reply: ReplyHandle) {
-        if self.guest.disks().journal().is_some() {
+        if self.guest.disks().has_journal() {
             return reply.ok(OkBody::Empty);
         }
         match self.open_disks() {
@@ -323,10 +321,10 @@ impl<P: Ports> Primary<P> {
 
     /// Reopens the disks of a parked guest that no other node has resumed. Disks with a failover journal have stayed open.
     fn open_disks(&self) -> Result<(), String> {
-        if self.guest.disks().journal().is_some() {
+        if self.guest.disks().has_journal() {
             return Ok(());
         }
-        let opened = (self.guest.disks()).take_over(&Writes::default(), OtherHolders::Gone);
+        let opened = (self.guest.disks()).take_over(&Writes::default(), OtherHolders::Closed);
         opened.map_err(|error| report::chain(&error))
     }
 

@@ -32,7 +32,7 @@ impl<P: Ports> Primary<P> {
             (self.may_replace_link(), self.replicates_all_writes());
         // The target would take a new connection as proof that the guest still runs here.
         // A replica would rely on the shared disks, which lack the writes of a failover journal.
-        if !self.is_offered() && self.guest.disks().journal().is_none() {
+        if !self.is_offered() && !self.guest.disks().has_journal() {
             (self.peer).dial_if_due(engine, &self.guest, &self.output, may_replace);
         }
         self.peer.send_changes(&self.guest, gets_all_writes);

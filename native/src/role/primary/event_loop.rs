@@ -308,7 +308,7 @@ impl<P: Ports> Primary<P> {
         self.output.drain(engine, &mut self.guest)?;
         self.close_link(engine, None);
         // A failover journal stays open, because the guest needs it and its merge goes on.
-        if self.guest.disks().journal().is_none() {
+        if !self.guest.disks().has_journal() {
             self.guest.disks().close();
         }
         self.guest.lifecycle.park();

@@ -172,9 +172,8 @@ impl<P: Ports> Primary<P> {
             Mode::Replicated => Some(self.capture.chooser().name()),
             Mode::Solo(_) | Mode::EnteringSolo(_) | Mode::Parked | Mode::Ended => None,
         };
-        let journal = self.guest.disks().journal();
         engine.shared_status.update(|status| {
-            (status.encoding, status.journal) = (encoding, journal);
+            status.encoding = encoding;
             status.compare = self
                 .comparison
                 .status(engine.tuning.sync_mode)

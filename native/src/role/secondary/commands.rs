@@ -30,7 +30,6 @@ impl<P: Ports> Secondary<P> {
                     refusal.or_else(|| merge_journal(engine, self.guest.disks(), &path)),
                     reply,
                 );
-                self.publish_status(engine);
             }
             Command::Promote {
                 mode: PromoteMode::Hot,

@@ -14,7 +14,7 @@ use crate::fault::{Fault, is_injected};
 use crate::limits::{DISK_IO_TIMEOUT, PROMOTION_TIMEOUT};
 use crate::link::LinkError;
 use crate::report;
-use crate::role::replica::Replica;
+use crate::role::replica::{Replica, ReplicaState};
 use crate::wire::{ControlKind, FrameKind, disk_writes};
 
 /// What the local disks have received and stored.
@@ -123,7 +123,7 @@ impl DiskState {
         self.journal = journal;
     }
 
-    pub fn has_journal(&self) -> bool {
+    pub fn uses_journal(&self) -> bool {
         self.journal.is_some()
     }
 
@@ -141,10 +141,14 @@ impl DiskState {
         }
         let forgotten = is_injected(Fault::ForgetWrites).then(Writes::default);
         let last = forgotten.as_ref().unwrap_or(&replica.writes);
+        let others = match replica.state {
+            ReplicaState::HandedOver => OtherHolders::Closed,
+            _ => OtherHolders::Gone,
+        };
         let refusal = match &self.journal {
             Some(settings) => open_journaled(engine, disks, last, settings),
             // In a switchover, the former primary would time out during a key derivation.
-            None => open(engine, disks, last, OtherHolders::Gone, &mut || {
+            None => open(engine, disks, last, others, &mut || {
                 if let Some(link) = peer.link() {
                     link.send_heartbeat(engine.now());
                 }
@@ -187,7 +191,7 @@ pub fn explain<P: Ports>(engine: &Engine<P>, error: &WritebackError) -> String {
 
 /// Checks that the disks can be opened before a cold start changes anything.
 pub fn refuse_disks<P: Ports>(engine: &Engine<P>, disks: &impl Storage) -> Refusal {
-    if let Some(refusal) = refuse_unmerged(disks) {
+    if let Some(refusal) = refuse_unmerged(engine, disks) {
         return Some(refusal);
     }
     let none = Writes::default();
@@ -200,18 +204,22 @@ pub fn refuse_disks<P: Ports>(engine: &Engine<P>, disks: &impl Storage) -> Refus
 
 /// Starts the merge of the failover journal at `path`, and refuses until it has ended.
 pub fn merge_journal<P: Ports>(engine: &Engine<P>, disks: &impl Storage, path: &Path) -> Refusal {
-    match while_blocked(engine, || disks.merge_journal(Some(path))) {
-        Ok(()) => refuse_unmerged(disks),
+    match while_blocked(engine, || disks.recover_journal(path)) {
+        Ok(journal) => {
+            journal.start_merge();
+            engine.shared_status.include_journal(journal);
+            refuse_unmerged(engine, disks)
+        }
         Err(error) => Some((ErrorCode::EngineFailed, report::chain(&error))),
     }
 }
 
-fn refuse_unmerged(disks: &impl Storage) -> Refusal {
-    let merging = || "the failover journal is being merged: wait for it".to_owned();
-    Some((
-        ErrorCode::DiskUnavailable,
-        disks.journal()?.error.unwrap_or_else(merging),
-    ))
+fn refuse_unmerged<P: Ports>(engine: &Engine<P>, disks: &impl Storage) -> Refusal {
+    disks.has_journal().then(|| {
+        let error = (engine.shared_status.journal().status()).and_then(|status| status.error);
+        let merging = || "the failover journal is being merged: wait for it".to_owned();
+        (ErrorCode::DiskUnavailable, error.unwrap_or_else(merging))
+    })
 }
 
 fn open_journaled<P: Ports>(
@@ -220,7 +228,8 @@ fn open_journaled<P: Ports>(
     last: &Writes,
     settings: &JournalSettings,
 ) -> Refusal {
-    let error = while_blocked(engine, || disks.take_over_journaled(last, settings)).err()?;
+    let opened = while_blocked(engine, || disks.take_over_journaled(last, settings));
+    let error = (opened.map(|journal| engine.shared_status.include_journal(journal))).err()?;
     Some((ErrorCode::DiskUnavailable, report::chain(&error)))
 }
 
@@ -247,7 +256,7 @@ fn open<P: Ports>(
         report::chain(&error)
     );
     // Prefer a retryable error, because a failed promotion would destroy the last copy of the guest.
-    let code = if others == OtherHolders::Gone || error.is_transient() {
+    let code = if others != OtherHolders::Live || error.is_transient() {
         ErrorCode::DiskUnavailable
     } else {
         ErrorCode::EngineFailed

@@ -255,9 +255,8 @@ impl<P: Ports> Secondary<P> {
             .map(|replica_holder| replica_holder.generation);
         self.comparison.publish(engine);
         let half_copies = !self.guest.disks().are_consistent();
-        let journal = self.guest.disks().journal();
         engine.shared_status.update(|status| {
-            (status.half_copies, status.journal) = (half_copies, journal);
+            status.half_copies = half_copies;
             (status.sync_progress, status.swap_generation) = (progress, swap_generation);
         });
     }

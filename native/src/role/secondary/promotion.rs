@@ -37,11 +37,9 @@ impl<P: Ports> Secondary<P> {
         if refusal.is_some() {
             return refusal;
         }
-        if self.disks.has_journal()
-            && (self.comparison.is_ahead() || self.drive_changes.is_active())
-        {
-            let message =
-                "a failover journal cannot be used in compare mode, or during a drive change";
+        // The old primary may be resizing a shared image.
+        if self.disks.uses_journal() && self.drive_changes.is_active() {
+            let message = "no failover journal is possible, because a drive change was in progress";
             return Some((ErrorCode::DiskUnavailable, message.to_owned()));
         }
         // After a switchover the link stays open to carry forwarded packets.

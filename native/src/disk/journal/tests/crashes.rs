@@ -7,7 +7,7 @@ use std::thread;
 
 use super::{BLOCK, BLOCKS, Site, at, block};
 use crate::disk::backend::backing::Backing;
-use crate::disk::journal::{Journal, JournalSettings, JournaledDisk, merge};
+use crate::disk::journal::{Journal, JournalHandle, JournalSettings, JournaledDisk, merge};
 use crate::disk::{Location, Store, Writes};
 
 /// Commit N writes N to one of three blocks, and flushes. The first four are the last epoch.
@@ -85,6 +85,7 @@ impl Shared {
     /// Returns whether the merge has ended before the crash.
     fn merge(&self, site: &Site, journal: &Arc<Journal>, crash_after: Option<usize>) -> bool {
         self.platter().crash = crash_after.map(|operations| (operations, Arc::clone(journal)));
+        JournalHandle::of(journal).start_merge();
         merge(journal, || Ok(self.stores(site))).is_some()
     }
 }
@@ -135,7 +136,14 @@ fn resume(site: &Site, stored: u8) -> (Shared, JournaledDisk) {
         &epoch,
     );
     let journal = Arc::new(journal.expect("create"));
-    (shared, JournaledDisk { journal, disk: 0 })
+    (
+        shared,
+        JournaledDisk {
+            journal,
+            disk: 0,
+            is_chip: false,
+        },
+    )
 }
 
 fn run(disk: &JournaledDisk, commits: Range<u8>) {

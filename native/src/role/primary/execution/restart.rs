@@ -25,6 +25,13 @@ impl<P: Ports> Execution<P> {
     pub fn request_reset(&mut self) -> Refusal {
         // QEMU completes all disk requests before it stops the guest.
         let stalled = "the guest's disks are full or unresponsive; repair the storage first";
+        let journaled =
+            "the guest's disks wait for the failover journal; try again after its merge";
+        let stalled = if self.disks().has_journal() {
+            journaled
+        } else {
+            stalled
+        };
         let is_stalled = self.disks().are_failing() || self.disks().hung_for().is_some();
         let refusal = self.why_no_restart().or(is_stalled.then_some(stalled));
         if refusal.is_none() {
