@@ -3,8 +3,10 @@
 //!
 //! The disk has two blocks and is shared or replicated. A power failure loses an arbitrary part of a backend's cache. The
 //! model assumes atomic transactions (see `protocol_model.rs`) and safe promotion (see `cluster_model.rs`). Removing any
-//! guard must produce a counterexample.
+//! guard must produce a counterexample. `journal/` is a separate model of the failover journal.
 
+#[path = "disk_model/journal/mod.rs"]
+mod journal;
 #[path = "disk_model/mod.rs"]
 mod model;
 #[path = "disk_model/resize.rs"]
