@@ -10,7 +10,8 @@
 //!
 //! `recovery.rs` adds the operator's choices between disks. `spare_nodes.rs` is a separate, coarse model of more than two
 //! nodes. `witness/` is a separate model of a pair with a witness. `topology/` is a separate model of the grant and the
-//! quorum in clusters of two to five nodes. `orphan.rs` adds a Xen domain that outlives its engine.
+//! quorum in clusters of two to five nodes. `journal/` is a separate model of the decision to merge a failover journal.
+//! `orphan.rs` adds a Xen domain that outlives its engine.
 //!
 //! `service.rs` checks liveness and explains why it does not use stateright for that.
 //!
@@ -35,6 +36,8 @@ mod disk_choices;
 mod guards;
 #[path = "cluster_model/tests/invariants.rs"]
 mod invariants;
+#[path = "cluster_model/tests/journal.rs"]
+mod journal;
 #[path = "cluster_model/tests/orphans.rs"]
 mod orphans;
 #[path = "cluster_model/tests/redundant_guards.rs"]

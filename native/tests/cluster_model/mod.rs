@@ -8,6 +8,7 @@ mod early_resume;
 mod evidence;
 mod failures;
 mod guard;
+pub mod journal;
 mod observation;
 mod orphan;
 mod primary;

@@ -26,6 +26,7 @@ pub enum Task {
     Clear(Basis),
     Write,
     Run,
+    Merge,
     Announce,
     AcknowledgeOutdate,
     DropStaleCopy,
@@ -42,7 +43,7 @@ pub enum Task {
 }
 
 impl Task {
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 26] = [
         Self::Offer,
         Self::Bind,
         Self::Arm,
@@ -55,6 +56,7 @@ impl Task {
         Self::Clear(Basis::Grant),
         Self::Write,
         Self::Run,
+        Self::Merge,
         Self::Announce,
         Self::AcknowledgeOutdate,
         Self::DropStaleCopy,

@@ -121,7 +121,7 @@ impl Pair {
             Fault::Resync => {
                 require(state.is_protected(node))?;
                 state.disconnect();
-                Self::connect(state, node)?;
+                self.connect(state, node)?;
                 Self::begin_initial_sync(state, other(node));
             }
             Fault::PassVote => {

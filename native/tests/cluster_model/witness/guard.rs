@@ -16,6 +16,10 @@ pub enum Guard {
     GrantHolderWinsTie,
     /// A replica with a writable shared disk is not promoted early.
     SharedDiskWaitsForFencing,
+    /// A failover journal is merged only once the peer is fenced, or online without a copy.
+    MergeNeedsProof,
+    /// A primary builds no replica until its failover journal is merged.
+    ReplicaWaitsForMerge,
     /// A cold start waits while a lost node is unfenced.
     ColdStartWaitsForFencing,
     /// The new primary announces the guest again once the old primary is gone.

@@ -17,6 +17,7 @@ mod arming;
 mod attributes;
 mod faults;
 mod guard;
+mod journal;
 mod pacemaker;
 mod properties;
 mod replication;
@@ -29,8 +30,8 @@ use self::action::{Action, Repair, Task};
 pub use self::faults::{ALL_FAULTS, Fault, WITNESS_FAULTS};
 pub use self::guard::Guard;
 pub use self::properties::{
-    GUEST_SURVIVES, NO_ROLLBACK, NO_SPLIT_BRAIN, ONE_WRITER, PEER_IS_BOUND, SAFETY, has_service,
-    is_recovered, is_settled,
+    GUEST_SURVIVES, JOURNAL_IS_ALONE, NO_ROLLBACK, NO_SPLIT_BRAIN, ONE_WRITER, PEER_IS_BOUND,
+    SAFETY, has_service, is_recovered, is_settled,
 };
 pub use self::state::State;
 use super::service::Fair;
@@ -41,6 +42,8 @@ pub enum Disk {
     Replicated,
     /// A writable shared disk, with `boot_elsewhere`.
     Shared,
+    /// A writable shared disk with a failover journal, and without `boot_elsewhere`.
+    Journaled,
 }
 
 /// Model parameters. `missing` lists the disabled guards.
@@ -72,11 +75,12 @@ impl Pair {
             Task::ReadLatest => Self::read_latest(state, node),
             Task::Clear(basis) => self.clear(state, node, basis),
             Task::Write => self.write(state, node),
-            Task::Run => Self::run(state, node),
+            Task::Run => self.run(state, node),
+            Task::Merge => self.merge(state, node),
             Task::Announce => self.announce(state, node),
             Task::AcknowledgeOutdate => Self::acknowledge_outdate(state, node),
             Task::DropStaleCopy => self.drop_stale_copy(state, node),
-            Task::Connect => Self::connect(state, node),
+            Task::Connect => self.connect(state, node),
             Task::Complete => Self::complete(state, node),
             Task::TimeOutLink => Self::time_out_link(state, node),
             Task::TimeOutPromotion => Self::time_out_promotion(state, node),

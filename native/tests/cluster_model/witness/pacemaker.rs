@@ -131,6 +131,7 @@ impl Pair {
             require(state.has_vote(node) && (is_shared || host.durable.sync == Sync::Solo))?;
             require(peer.is_fenced || !self.has_guard(Guard::ColdStartWaitsForFencing))?;
         }
+        Self::merge_at_cold_start(state, node)?;
         let host = &mut state.hosts[node];
         (host.durable.generation, host.durable.sync) = (known + 1, Sync::Solo);
         host.is_current |= is_shared;

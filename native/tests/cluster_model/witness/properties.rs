@@ -9,13 +9,15 @@ use super::{Disk, Pair};
 pub const NO_SPLIT_BRAIN: &str = "no two guests release output";
 pub const NO_ROLLBACK: &str = "a guest that releases output covers all released output";
 pub const ONE_WRITER: &str = "no two guests can write to a shared disk";
+pub const JOURNAL_IS_ALONE: &str = "the peer of a node with a failover journal has no current copy";
 pub const PEER_IS_BOUND: &str = "a node may act early only while the peer's copy is bound";
 pub const GUEST_SURVIVES: &str = "after a single fault, a node still has the guest in memory";
 
-pub const SAFETY: [&str; 5] = [
+pub const SAFETY: [&str; 6] = [
     NO_SPLIT_BRAIN,
     NO_ROLLBACK,
     ONE_WRITER,
+    JOURNAL_IS_ALONE,
     PEER_IS_BOUND,
     GUEST_SURVIVES,
 ];
@@ -71,7 +73,7 @@ fn is_writing(state: &State, role: Role, basis: Basis) -> bool {
     })
 }
 
-fn safety() -> [Property<Pair>; 5] {
+fn safety() -> [Property<Pair>; 6] {
     [
         Property::always(NO_SPLIT_BRAIN, |_, state: &State| {
             any_node(|node| !state.releases(node))
@@ -80,7 +82,14 @@ fn safety() -> [Property<Pair>; 5] {
             !any_node(|node| state.releases(node) && !state.hosts[node].is_current)
         }),
         Property::always(ONE_WRITER, |pair: &Pair, state: &State| {
-            pair.disk == Disk::Replicated || any_node(|node| !state.hosts[node].role.runs_guest())
+            let writes = |host: &Host| host.role.runs_guest() && !host.has_journal;
+            pair.disk == Disk::Replicated || !state.hosts.iter().all(writes)
+        }),
+        Property::always(JOURNAL_IS_ALONE, |_, state: &State| {
+            !any_node(|node| {
+                let peer = &state.hosts[other(node)];
+                state.hosts[node].has_journal && peer.role.has_copy() && peer.is_current
+            })
         }),
         Property::always(PEER_IS_BOUND, is_peer_bound),
         Property::always(GUEST_SURVIVES, |_, state: &State| {

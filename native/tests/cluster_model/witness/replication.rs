@@ -69,8 +69,8 @@ impl State {
 
 impl Pair {
     /// Resumes replication, or begins an initial sync.
-    pub(super) fn connect(state: &mut State, node: Node) -> Option<()> {
-        require(state.may_connect(node))?;
+    pub(super) fn connect(&self, state: &mut State, node: Node) -> Option<()> {
+        require(state.may_connect(node) && self.may_build_replica(state, node))?;
         state.is_connected = true;
         for host in &mut state.hosts {
             host.is_step_obsolete = host.role == Role::Primary && host.step != Step::Idle;

@@ -109,6 +109,8 @@ pub struct Host {
     /// The copy and the disks cover all released output.
     pub is_current: bool,
     pub durable: Durable,
+    /// A failover journal holds writes that the shared disk lacks.
+    pub has_journal: bool,
     pub record: Option<Record>,
     pub step: Step,
     /// The sync link has reconnected since `step` began.
@@ -135,6 +137,7 @@ impl Host {
                 sync: Sync::Protected,
                 outdated_through: 0,
             },
+            has_journal: false,
             record: None,
             step: Step::Idle,
             is_step_obsolete: false,

@@ -89,7 +89,7 @@ impl Pair {
         if host.role != Role::Primary {
             require(state.has_vote(node) && !state.hosts[other(node)].is_fenced)?;
             require(
-                self.disk == Disk::Replicated || !self.has_guard(Guard::SharedDiskWaitsForFencing),
+                self.disk != Disk::Shared || !self.has_guard(Guard::SharedDiskWaitsForFencing),
             )?;
             require(!host.role.is_target() || !self.has_guard(Guard::SwitchoverWaitsForFencing))?;
         }
@@ -136,9 +136,9 @@ impl Pair {
     }
 
     /// Commands the engine. A primary refuses if its peer is responsive or has reconnected.
-    pub(super) fn run(state: &mut State, node: Node) -> Option<()> {
+    pub(super) fn run(&self, state: &mut State, node: Node) -> Option<()> {
         let host = state.hosts[node];
-        let Step::Written(_, before) = host.step else {
+        let Step::Written(basis, before) = host.step else {
             return None;
         };
         state.end_step(node);
@@ -147,6 +147,8 @@ impl Pair {
             Role::Primary => state.run_solo(node),
             Role::Replica => {
                 state.run_solo(node);
+                state.hosts[node].has_journal =
+                    self.disk == Disk::Journaled && basis == Basis::Grant;
                 state.is_misdirected = state.hosts[other(node)].role.runs_guest();
             }
             // The source keeps a replica, so the output waits for its acks.

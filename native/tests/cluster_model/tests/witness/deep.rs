@@ -37,3 +37,9 @@ fn pair_arms_again_after_any_two_faults() {
 fn redundant_guards_are_not_needed_against_any_two_faults() {
     assert_safe(any_faults(2).without(REDUNDANT_GUARDS));
 }
+
+#[test]
+fn journal_is_safe_and_the_pair_arms_again_after_any_two_faults() {
+    assert_safe(any_faults(2).with_journal());
+    assert_reaches(any_faults(2).with_journal(), is_recovered);
+}

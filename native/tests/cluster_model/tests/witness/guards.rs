@@ -8,7 +8,7 @@ use crate::model::witness::{
 };
 use crate::search::assert_violated;
 
-fn assert_needed(missing: &'static [Guard], pair: Pair, property: &'static str) {
+pub fn assert_needed(missing: &'static [Guard], pair: Pair, property: &'static str) {
     assert_safe(pair);
     assert_violated(missing, pair.without(missing), property);
 }

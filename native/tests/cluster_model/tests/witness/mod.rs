@@ -3,4 +3,5 @@
 mod deep;
 mod guards;
 mod invariants;
+mod journal;
 mod pairs;

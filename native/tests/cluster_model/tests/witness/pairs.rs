@@ -39,6 +39,13 @@ impl Pair {
         }
     }
 
+    pub fn with_journal(self) -> Self {
+        Self {
+            disk: Disk::Journaled,
+            ..self
+        }
+    }
+
     /// The liveness check must reach its goal even if nothing is repaired.
     pub fn unrepaired(self) -> Self {
         Self {

@@ -1,0 +1,43 @@
+//! The safeguards around a failover journal. Tests disable them to show that each is needed.
+
+/// R is the generation of the replica from which the journal began.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Guard {
+    /// The guest resumes only after `state.json` has the key `journal`.
+    KeyIsRecorded,
+    /// A file without the key is no journal.
+    KeyIsRequired,
+    /// A promotion without a journal clears the key of an interrupted one.
+    PromotionClearsKey,
+    /// The supervisor clears the key once the file is gone.
+    KeyEndsWithFile,
+    /// The merge waits until no other node can have the guest in memory.
+    MergeNeedsProof,
+    ReplicaWaitsForMerge,
+    ReceivingDeletes,
+    ColdBootMerges,
+    /// A cold boot deletes the journal if a peer reports a generation after R.
+    ColdBootChecksPeers,
+    /// A cold boot deletes the journal before it replaces another node's constraint of a generation after R + 1.
+    ColdBootChecksConstraint,
+    /// A constraint does not count as unused if its owner has lost `state.json`.
+    StatelessOwnerKeepsConstraint,
+    /// A node with a journal boots only if every peer has published its state.
+    EveryPeerIsAsked,
+    /// One of the peers must report R or later. Otherwise the old primary has lost its state.
+    OldPrimaryHasState,
+    NoBootElsewhere,
+    /// `kemari force-boot` checks the online peers as a cold boot does.
+    ForceChecksPeers,
+    /// `kemari force-boot` checks the constraint as a cold boot does.
+    ForceChecksConstraint,
+    /// A frozen primary places its constraint of generation R + 1 before it asks for the grant.
+    UnusedConstraintIsIgnored,
+    /// `kemari force-boot` is refused while a peer with a journal and a newer generation is online.
+    ForceYieldsToJournal,
+    /// The operator vouches for the absent peers only until the node reboots.
+    ForceEndsWithReboot,
+    /// `kemari disarm` outranks every generation that the absent survivor may have recorded.
+    DisarmStartsEra,
+    RestoreDeletes,
+}
