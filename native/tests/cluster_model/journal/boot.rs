@@ -67,9 +67,6 @@ impl Cluster {
             .visible_constraint()
             .is_none_or(|one| one.owner != node)
         {
-            if self.has_guard(Guard::ColdBootChecksConstraint) {
-                self.delete_if_the_constraint_is_later(state, node);
-            }
             state.claim(node, generation);
         } else if self.journal_of(&state.hosts[node]).is_some()
             && self.has_guard(Guard::ColdBootMerges)
@@ -85,12 +82,10 @@ impl Cluster {
     }
 
     /// `decideUnusedConstraint`.
-    pub(super) fn remove_unused_constraint(&self, state: &mut State, node: Node) -> Option<()> {
+    pub(super) fn remove_unused_constraint(state: &mut State, node: Node) -> Option<()> {
         let constraint = state.visible_constraint().filter(|one| one.owner == node)?;
         let host = &state.hosts[node];
         require(host.guest == Guest::None && host.generation < constraint.generation)?;
-        let is_stateless = host.generation == 0 && constraint.generation > 1;
-        require(!is_stateless || !self.has_guard(Guard::StatelessOwnerKeepsConstraint))?;
         state.set_constraint(None);
         Some(())
     }
@@ -125,16 +120,12 @@ impl Cluster {
         }
     }
 
-    pub(super) fn disarm(&self, state: &mut State, node: Node) -> Option<()> {
+    pub(super) fn disarm(state: &mut State, node: Node) -> Option<()> {
         let (Ticket::Granted(peer) | Ticket::Used(peer)) = state.ticket else {
             return None;
         };
         require(state.hosts[node].guest == Guest::Primary && !state.hosts[peer].is_online())?;
-        let generation = if self.has_guard(Guard::DisarmStartsEra) {
-            state.start_era()
-        } else {
-            state.hosts[node].generation + 1
-        };
+        let generation = state.hosts[node].generation + 1;
         state.run_solo(node, generation);
         state.pending = None;
         Some(())

@@ -1,6 +1,5 @@
 //! Faults and the operator's commands. A search limits their number.
 
-use super::guard::Guard;
 use super::state::{Guest, Host, Node, Presence, Promotion, State};
 use super::{Cluster, require};
 
@@ -33,8 +32,8 @@ pub const ALL_EVENTS: &[Event] = &[
     Event::Reinstall,
 ];
 
-pub const WITHOUT_REINSTALL: &[Event] = ALL_EVENTS.split_at(ALL_EVENTS.len() - 1).0;
 pub const WITHOUT_STATE_LOSS: &[Event] = ALL_EVENTS.split_at(ALL_EVENTS.len() - 2).0;
+pub const FAULTS: &[Event] = ALL_EVENTS.split_at(4).0;
 
 impl Cluster {
     pub(super) fn inject(&self, state: &mut State, node: Node, event: Event) -> Option<()> {
@@ -54,14 +53,13 @@ impl Cluster {
                 host.presence = Presence::Fenced;
                 // One node of three has no quorum after a reboot, so it needs a peer in any case.
                 host.is_forced &= self.nodes == 2;
-                host.is_forced &= host.key.is_none() || !self.has_guard(Guard::ForceEndsWithReboot);
             }
             (Event::LoseState | Event::Reinstall, Guest::None) if host.generation > 0 => {
                 host.has_latest_cib &= event == Event::LoseState;
                 Self::lose_state(state, node)?;
             }
             (Event::ForceBoot, _) => self.force_boot(state, node)?,
-            (Event::Disarm, _) => self.disarm(state, node)?,
+            (Event::Disarm, _) => Self::disarm(state, node)?,
             (Event::Restore, _) => self.restore(state, node)?,
             _ => return None,
         }

@@ -18,10 +18,6 @@ pub enum Guard {
     ColdBootMerges,
     /// A cold boot deletes the journal if a peer reports a generation after R.
     ColdBootChecksPeers,
-    /// A cold boot deletes the journal before it replaces another node's constraint of a generation after R + 1.
-    ColdBootChecksConstraint,
-    /// A constraint does not count as unused if its owner has lost `state.json`.
-    StatelessOwnerKeepsConstraint,
     /// A node with a journal boots only if every peer has published its state.
     EveryPeerIsAsked,
     /// One of the peers must report R or later. Otherwise the old primary has lost its state.
@@ -29,15 +25,11 @@ pub enum Guard {
     NoBootElsewhere,
     /// `kemari force-boot` checks the online peers as a cold boot does.
     ForceChecksPeers,
-    /// `kemari force-boot` checks the constraint as a cold boot does.
+    /// `kemari force-boot` deletes the journal if another node has a constraint of a generation after R + 1.
     ForceChecksConstraint,
     /// A frozen primary places its constraint of generation R + 1 before it asks for the grant.
     UnusedConstraintIsIgnored,
     /// `kemari force-boot` is refused while a peer with a journal and a newer generation is online.
     ForceYieldsToJournal,
-    /// The operator vouches for the absent peers only until the node reboots.
-    ForceEndsWithReboot,
-    /// `kemari disarm` outranks every generation that the absent survivor may have recorded.
-    DisarmStartsEra,
     RestoreDeletes,
 }

@@ -13,7 +13,7 @@ mod state;
 
 use stateright::{Model, Property};
 
-pub use self::events::{ALL_EVENTS, Event, WITHOUT_REINSTALL, WITHOUT_STATE_LOSS};
+pub use self::events::{ALL_EVENTS, Event, FAULTS, WITHOUT_STATE_LOSS};
 pub use self::guard::Guard;
 pub use self::properties::{
     JOURNAL_IS_KEPT, NO_BOOT, NO_OLD_MEMORY, NO_REPLICA, NO_STALE_MERGE, is_protected,
@@ -143,7 +143,7 @@ impl Model for Cluster {
             Action::EnterSolo(node) => Self::enter_solo(&mut state, node)?,
             Action::GiveUp(node) => Self::give_up(&mut state, node)?,
             Action::RemoveUnusedConstraint(node) => {
-                self.remove_unused_constraint(&mut state, node)?;
+                Self::remove_unused_constraint(&mut state, node)?;
             }
             Action::Boot(node) => self.boot(&mut state, node)?,
             Action::Event(node, event) => self.inject(&mut state, node, event)?,

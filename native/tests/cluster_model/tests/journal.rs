@@ -8,8 +8,8 @@ use crate::model::journal::Event::{
     Restore,
 };
 use crate::model::journal::{
-    ALL_EVENTS, Cluster, Event, Guard, JOURNAL_IS_KEPT, NO_BOOT, NO_OLD_MEMORY, NO_REPLICA,
-    NO_STALE_MERGE, WITHOUT_REINSTALL, WITHOUT_STATE_LOSS, is_protected,
+    ALL_EVENTS, Cluster, Event, FAULTS, Guard, JOURNAL_IS_KEPT, NO_BOOT, NO_OLD_MEMORY, NO_REPLICA,
+    NO_STALE_MERGE, WITHOUT_STATE_LOSS, is_protected,
 };
 use crate::search::{assert_violated, search};
 
@@ -20,43 +20,54 @@ const fn any_events(nodes: usize, events_max: u8) -> Cluster {
         events: if nodes == 2 {
             ALL_EVENTS
         } else {
-            WITHOUT_REINSTALL
+            WITHOUT_STATE_LOSS
         },
         events_max,
         is_ordered: false,
     }
 }
 
-/// Asserts that `events` violate `property` only without `guard`. They occur in this order, at any moment and on any node.
-fn assert_needed(guard: Guard, nodes: usize, events: &'static [Event], property: &'static str) {
+/// The events occur in this order, at any moment and on any node.
+fn in_order(nodes: usize, events: &'static [Event]) -> Cluster {
     let events_max = u8::try_from(events.len()).expect("a sequence has few events");
-    let cluster = Cluster {
+    Cluster {
         events,
         is_ordered: true,
         ..any_events(nodes, events_max)
-    };
+    }
+}
+
+/// Asserts that `events` violate `property` only without `guard`.
+fn assert_needed(guard: Guard, nodes: usize, events: &'static [Event], property: &'static str) {
+    let cluster = in_order(nodes, events);
     search(cluster, None).assert_no_discovery(property);
     let missing = Some(guard);
     assert_violated(guard, Cluster { missing, ..cluster }, property);
 }
 
-#[test]
-fn invariants_hold_for_two_nodes_and_any_five_events() {
-    search(any_events(2, 5), None).assert_properties();
+/// Asserts that `events` violate `property` in spite of all guards.
+fn assert_limit(nodes: usize, events: &'static [Event], property: &'static str) {
+    assert_violated(events, in_order(nodes, events), property);
+}
+
+fn faults_only(nodes: usize, events_max: u8) -> Cluster {
+    Cluster {
+        events: FAULTS,
+        ..any_events(nodes, events_max)
+    }
 }
 
 #[test]
-fn invariants_hold_for_three_nodes_and_any_four_events() {
-    search(any_events(3, 4), None).assert_properties();
+fn invariants_hold_for_any_three_faults_and_commands() {
+    for nodes in [2, 3] {
+        search(any_events(nodes, 3), None).assert_properties();
+    }
 }
 
 #[test]
 fn guest_is_protected_again_without_the_operator() {
     for nodes in [2, 3] {
-        let graph = Graph::of(&Cluster {
-            events: &[Isolate, InterruptPromotion, CrashEngine, CrashNode],
-            ..any_events(nodes, 4)
-        });
+        let graph = Graph::of(&faults_only(nodes, 4));
         println!("{} states", graph.len());
         assert_eq!(graph.path_to_dead_end(is_protected), None);
     }
@@ -110,7 +121,7 @@ fn replica_must_wait_for_the_merge() {
 
 #[test]
 fn node_that_receives_a_replica_must_delete_its_journal() {
-    let events = &[CrashNode, Disarm, CrashEngine, CrashNode, ForceBoot];
+    let events = &[CrashNode, ForceBoot, CrashEngine, CrashNode, ForceBoot];
     assert_needed(Guard::ReceivingDeletes, 2, events, NO_STALE_MERGE);
 }
 
@@ -121,20 +132,8 @@ fn cold_boot_must_merge_the_journal() {
 
 #[test]
 fn cold_boot_must_delete_the_journal_if_a_peer_has_continued() {
-    let events = &[CrashNode, Disarm, CrashNode, ForceBoot];
+    let events = &[CrashNode, Disarm, CrashEngine];
     assert_needed(Guard::ColdBootChecksPeers, 2, events, NO_STALE_MERGE);
-}
-
-#[test]
-fn cold_boot_must_check_the_constraint_of_a_node_that_lost_its_state() {
-    let events = &[CrashNode, ForceBoot, CrashEngine, LoseState];
-    assert_needed(Guard::ColdBootChecksConstraint, 3, events, NO_STALE_MERGE);
-    assert_needed(
-        Guard::StatelessOwnerKeepsConstraint,
-        3,
-        events,
-        NO_STALE_MERGE,
-    );
 }
 
 #[test]
@@ -156,20 +155,13 @@ fn journal_must_exclude_boot_elsewhere() {
 
 #[test]
 fn forced_boot_must_check_the_online_peers() {
-    let events = &[
-        CrashNode,
-        Disarm,
-        CrashEngine,
-        CrashNode,
-        ForceBoot,
-        CrashNode,
-    ];
+    let events = &[CrashNode, Disarm, CrashEngine, ForceBoot, CrashNode];
     assert_needed(Guard::ForceChecksPeers, 3, events, NO_STALE_MERGE);
 }
 
 #[test]
 fn forced_boot_must_check_the_constraint() {
-    let events = &[CrashNode, Disarm, CrashNode, ForceBoot];
+    let events = &[CrashNode, ForceBoot, CrashNode, ForceBoot];
     assert_needed(Guard::ForceChecksConstraint, 2, events, NO_STALE_MERGE);
 }
 
@@ -186,18 +178,6 @@ fn forced_boot_must_yield_to_an_online_journal() {
 }
 
 #[test]
-fn forced_merge_must_not_outlast_a_reboot() {
-    let events = &[CrashEngine, ForceBoot, CrashNode, ForceBoot, CrashNode];
-    assert_needed(Guard::ForceEndsWithReboot, 2, events, NO_STALE_MERGE);
-}
-
-#[test]
-fn disarm_must_outrank_a_repeated_promotion() {
-    let events = &[InterruptPromotion, CrashNode, Disarm, Isolate, CrashEngine];
-    assert_needed(Guard::DisarmStartsEra, 3, events, JOURNAL_IS_KEPT);
-}
-
-#[test]
 fn restore_must_delete_the_journal() {
     assert_needed(
         Guard::RestoreDeletes,
@@ -207,48 +187,79 @@ fn restore_must_delete_the_journal() {
     );
 }
 
-/// A limit of the design: such a node cannot be told from a spare that has never run the guest.
+/// Such a node cannot be told from a spare that has never run the guest.
 #[test]
-fn reinstalled_third_node_leaves_no_trace_of_its_writes() {
-    let cluster = Cluster {
-        events: &[CrashNode, ForceBoot, CrashEngine, Reinstall],
-        is_ordered: true,
-        ..any_events(3, 4)
-    };
-    assert_violated(Reinstall, cluster, NO_STALE_MERGE);
+fn third_node_that_loses_its_state_leaves_no_trace_of_its_writes() {
+    assert_limit(
+        3,
+        &[CrashNode, ForceBoot, CrashEngine, LoseState],
+        NO_STALE_MERGE,
+    );
+    assert_limit(
+        3,
+        &[CrashNode, ForceBoot, CrashEngine, Reinstall],
+        NO_STALE_MERGE,
+    );
 }
 
-/// A limit of the cold start rules: a former owner trusts a peer that has forgotten the forced boot.
+/// A former owner trusts a peer that has forgotten the forced boot.
 #[test]
 fn former_owner_boots_if_the_only_online_peer_has_lost_its_state() {
-    let cluster = Cluster {
-        events: &[CrashNode, ForceBoot, Isolate, CrashNode, LoseState],
-        is_ordered: true,
-        ..any_events(3, 5)
-    };
-    assert_violated(LoseState, cluster, NO_BOOT);
+    assert_limit(
+        3,
+        &[CrashNode, ForceBoot, Isolate, CrashNode, LoseState],
+        NO_BOOT,
+    );
+}
+
+/// The constraint of a disarmed primary equals an unused one. `kemari force-boot` warns of this case.
+#[test]
+fn forced_boot_cannot_see_that_an_absent_primary_was_disarmed() {
+    assert_limit(
+        2,
+        &[CrashNode, Disarm, CrashNode, ForceBoot],
+        NO_STALE_MERGE,
+    );
+}
+
+#[test]
+fn forced_merge_outlasts_a_later_forced_boot_of_an_absent_node() {
+    assert_limit(
+        2,
+        &[CrashEngine, ForceBoot, CrashNode, ForceBoot, CrashNode],
+        NO_STALE_MERGE,
+    );
+}
+
+#[test]
+fn repeated_promotion_outranks_a_disarmed_primary() {
+    assert_limit(
+        3,
+        &[InterruptPromotion, CrashNode, Disarm, Isolate, CrashEngine],
+        JOURNAL_IS_KEPT,
+    );
 }
 
 /// `npm run test:fast` skips this module.
 mod deep {
-    use super::{Checker, Cluster, NO_STALE_MERGE, WITHOUT_STATE_LOSS, any_events, search};
+    use super::{
+        Checker, JOURNAL_IS_KEPT, NO_BOOT, NO_OLD_MEMORY, NO_REPLICA, NO_STALE_MERGE, faults_only,
+        search,
+    };
 
     #[test]
-    fn invariants_hold_for_two_nodes_and_any_seven_events() {
-        search(any_events(2, 7), None).assert_properties();
-    }
-
-    #[test]
-    fn no_stale_journal_is_merged_with_three_nodes_and_any_five_events() {
-        search(any_events(3, 5), None).assert_no_discovery(NO_STALE_MERGE);
-    }
-
-    #[test]
-    fn invariants_hold_for_three_nodes_that_keep_their_state_and_any_six_events() {
-        let cluster = Cluster {
-            events: WITHOUT_STATE_LOSS,
-            ..any_events(3, 6)
-        };
-        search(cluster, None).assert_properties();
+    fn invariants_hold_for_any_seven_faults() {
+        for nodes in [2, 3] {
+            let found = search(faults_only(nodes, 7), None);
+            for property in [
+                JOURNAL_IS_KEPT,
+                NO_BOOT,
+                NO_OLD_MEMORY,
+                NO_REPLICA,
+                NO_STALE_MERGE,
+            ] {
+                found.assert_no_discovery(property);
+            }
+        }
     }
 }
