@@ -48,8 +48,8 @@ export async function faultCampaign(guest: ProtectedGuest, wanted: Arguments): P
       const summary = compare ? [`${await guest.followerPromotions()} failovers resumed the follower`] : [];
       if (writers) summary.push(await writers.finish());
       if (disk !== undefined) {
-        await shutDownAndCheckDisk(guest, disk);
-        summary.push('guest shut down: the disks match and the file system is clean');
+        const image = await shutDownAndCheckDisk(guest, disk);
+        summary.push('guest shut down: the disks match and the file system is clean', image);
       }
       return summary.length > 0 ? summary.join('; ') : undefined;
     },

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { ask } from '../lab/kemari/guest-shell.js';
 import type { Lab } from '../lab/lab.js';
+import { Traffic } from '../lab/traffic/traffic.js';
 import { BACKEND_NAMES, WriteVerifier } from '../lab/traffic/write-verifier.js';
 import { waitFor } from '../lab/wait-for.js';
 import { DATABASES, type DiskMode, type ProtectedGuest } from '../scenarios/protected-guest.js';
@@ -28,8 +29,25 @@ export async function waitForEqualCopies(lab: Lab, image: string): Promise<void>
   await waitFor('equal copies', () => execa('qemu-img', ['compare', '--force-share', ...copies]), WAIT);
 }
 
-/** Checks that the idle guest's disk is identical on both hosts, then shuts it down and runs fsck. */
-export async function shutDownAndCheckDisk(guest: ProtectedGuest, disk_mode: DiskMode): Promise<void> {
+/** The exit codes of `qemu-img check` that are no failure. A power cut can leak clusters, which only wastes space. */
+const IMAGE_CHECKS = new Map<number | undefined, string>([
+  [0, 'qemu-img check is clean'],
+  [3, 'qemu-img check finds leaked clusters, but no error'],
+  [63, 'the image format has no metadata to check'],
+]);
+
+async function checkImage(path: string): Promise<string> {
+  const { exitCode, all } = await execa('qemu-img', ['check', path], { reject: false, all: true });
+  const result = IMAGE_CHECKS.get(exitCode);
+  if (result === undefined) throw new Error(`qemu-img check failed on ${path}: ${all}`);
+  return result;
+}
+
+/**
+ * Checks that the idle guest's disk is identical on both hosts, then shuts it down and runs `qemu-img check` and fsck.
+ * @returns the result of `qemu-img check`
+ */
+export async function shutDownAndCheckDisk(guest: ProtectedGuest, disk_mode: DiskMode): Promise<string> {
   const { lab, resource } = guest;
   const image = DATABASES[disk_mode];
   const node = await guest.primary();
@@ -39,8 +57,21 @@ export async function shutDownAndCheckDisk(guest: ProtectedGuest, disk_mode: Dis
   await lab.settled(WAIT.timeout_ms);
   const raw = join(lab.run, 'disk.raw');
   // Stopping the resource switches the guest over, so the other node has its last writes.
-  await execa('qemu-img', ['convert', '-O', 'raw', lab.onDisk(guest.other(node), image), raw]);
+  const last = lab.onDisk(guest.other(node), image);
+  const result = await checkImage(last);
+  await execa('qemu-img', ['convert', '-O', 'raw', last, raw]);
   await execa('/sbin/e2fsck', ['-fn', raw]);
+  return result;
+}
+
+/** Boots the guest after `shutDownAndCheckDisk`, and checks that its disk has the entries of the closed verifiers. */
+export async function bootAndRecount(
+  { lab, resource }: ProtectedGuest,
+  verifiers: readonly WriteVerifier[],
+): Promise<void> {
+  await lab.node(lab.nodes[0] ?? '').run(['pcs', 'resource', 'enable', `${resource}-clone`]);
+  await Traffic.guestIsUp(lab);
+  await Promise.all(verifiers.map((verifier) => verifier.recount()));
 }
 
 /**

@@ -1,7 +1,12 @@
 // Keeps the guest writing during a whole run. Detects unrequested boots and lost writes, also between the steps.
-import { BACKEND_NAMES, WriteVerifier, type BackendName } from '../lab/traffic/write-verifier.js';
+import { BACKEND_NAMES, WriteVerifier, capBackoff, type BackendName } from '../lab/traffic/write-verifier.js';
 import type { DiskMode, ProtectedGuest } from '../scenarios/protected-guest.js';
-import { assertNoFileSystemErrors, shutDownAndCheckDisk, waitForEqualCopies } from './databases.js';
+import {
+  assertNoFileSystemErrors,
+  bootAndRecount,
+  shutDownAndCheckDisk,
+  waitForEqualCopies,
+} from './databases.js';
 import { IMAGE } from './guest.js';
 
 /** The pause after each entry leaves CPU time for the cluster, and limits the growth of the disk. */
@@ -25,11 +30,20 @@ export class Writers {
 
   /** @param disk the disk mode of the database guest, or undefined for the small guest */
   static async start(guest: ProtectedGuest, disk: DiskMode | undefined): Promise<Writers> {
-    // As in traffic.c, cap the retransmission backoff of the writers. Kernels before Linux 6.15 lack this setting.
-    await guest.lab.client.exec(['sh', '-c', 'echo 5000 >/proc/sys/net/ipv4/tcp_rto_max_ms']);
+    await capBackoff(guest.lab);
     const writers = new Writers(guest, disk);
     await writers.#openVerifiers();
     return writers;
+  }
+
+  /** The number of acknowledged writes. */
+  get entries(): number {
+    return this.#verifiers.reduce((sum, { entries }) => sum + entries, 0);
+  }
+
+  /** Waits for `count` more entries of each writer. */
+  async waitForEntries(count: number): Promise<void> {
+    await Promise.all(this.#verifiers.map((verifier) => verifier.waitForEntries(count)));
   }
 
   /** Runs the checks that follow a step. */
@@ -42,10 +56,14 @@ export class Writers {
   async finish(): Promise<string> {
     await Promise.all(this.#verifiers.map((verifier) => verifier.close()));
     await this.#checkBoots(false);
-    if (this.#disk !== undefined) await shutDownAndCheckDisk(this.#guest, this.#disk);
-    else await waitForEqualCopies(this.#guest.lab, IMAGE);
-    const writes = this.#verifiers.reduce((sum, { entries }) => sum + entries, 0);
-    return `${this.#boots} requested boots and no other; all ${writes} acknowledged writes are on both nodes`;
+    const summary = `${this.#boots} requested boots and no other; all ${this.entries} acknowledged writes are on both nodes`;
+    if (this.#disk === undefined) {
+      await waitForEqualCopies(this.#guest.lab, IMAGE);
+      return summary;
+    }
+    const image = await shutDownAndCheckDisk(this.#guest, this.#disk);
+    if (this.#disk === 'shared') await bootAndRecount(this.#guest, this.#verifiers);
+    return `${summary}; ${image}`;
   }
 
   async #checkBoots(isRequested: boolean): Promise<void> {
@@ -59,7 +77,7 @@ export class Writers {
   /** Reading all entries takes seconds, so it happens only when the guest has changed its disk or its memory. */
   async #checkWrites(mayHaveRebooted: boolean): Promise<void> {
     if (!mayHaveRebooted) {
-      await Promise.all(this.#verifiers.map((verifier) => verifier.waitForEntries(2)));
+      await this.waitForEntries(2);
       if ((await this.#guest.promotions()) === this.#promotions) return;
     }
     await Promise.all(

@@ -45,9 +45,16 @@ export interface WriterOptions {
   readonly first?: number | undefined;
 }
 
+/** As in traffic.c, caps the retransmission backoff of later writers. Kernels before Linux 6.15 lack this setting. */
+export async function capBackoff(lab: Lab): Promise<void> {
+  await lab.client.exec(['sh', '-c', 'echo 5000 >/proc/sys/net/ipv4/tcp_rto_max_ms']);
+}
+
 export class WriteVerifier {
   /** The number of consecutive entries that the guest has acknowledged as durable. */
   entries: number;
+  /** The time of each acknowledgement that this verifier has received. */
+  readonly answers: { readonly arrived_ms: number }[] = [];
   readonly #lab: Lab;
   readonly #backend: BackendName;
   readonly #end: () => void;
@@ -86,6 +93,7 @@ export class WriteVerifier {
     createInterface({ input: child.stdout })
       .on('line', (line) => {
         verifier.entries = Number(line) + 1;
+        verifier.answers.push({ arrived_ms: Date.now() });
       })
       .once('close', () => {
         verifier.#hasEnded = true;
@@ -117,6 +125,11 @@ export class WriteVerifier {
     this.#end();
     await this.#ended;
     await this.#check(1);
+  }
+
+  /** Counts the entries of a closed verifier again. After a boot, they come from the disk and not from a cache. */
+  async recount(): Promise<void> {
+    await this.#check(0);
   }
 
   async #check(unacknowledged: number): Promise<void> {
