@@ -77,7 +77,8 @@ export async function parseArguments(words: readonly string[]): Promise<Argument
       },
       witness: {
         type: 'boolean',
-        describe: 'add a witness and its faults; --disk then defaults to replicated',
+        describe:
+          'add a witness and its faults; --disk then defaults to replicated, and shared adds the failover journal',
         default: false,
       },
       differential: {

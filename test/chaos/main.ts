@@ -48,7 +48,7 @@ const command = [
 console.log(`seed ${seed}; to reproduce, run: ${command}`);
 const debian = pacemaker === '3.0' ? 'trixie' : undefined;
 const cluster = { ...(admin && ADMIN_CLUSTER), ...(witness && WITNESS_CLUSTER) };
-const guest = await ProtectedGuest.hosts({ ...cluster, own_clocks: true, small_directories: true, debian });
+const guest = await ProtectedGuest.hosts({ own_clocks: true, small_directories: true, ...cluster, debian });
 const run = { interrupted: false };
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
   process.on(signal, () => {

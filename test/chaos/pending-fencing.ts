@@ -7,6 +7,8 @@ import type { FaultContext } from './fault.js';
 
 /** The seconds in this file override the duration of the node's fence requests. See fence_lab. */
 export const FENCE_DELAY = '/run/fence_lab.delay_s';
+/** While this file exists, the node's fence requests wait. */
+export const FENCE_HOLD = '/run/fence_lab.hold';
 
 /** Without --verbose, the history lists only the last completed action. */
 const HISTORY = ['stonith_admin', '--history', '*', '--verbose', '--output-as=xml'];
@@ -28,15 +30,15 @@ export async function poweredOff(
 export async function fencingFinished(lab: Lab, timeout_ms: number): Promise<void> {
   const onEveryNode = (what: string, probe: (node: string) => Promise<unknown>) =>
     Promise.all(lab.nodes.map((node) => waitFor(`${what} on ${node}`, () => probe(node), { timeout_ms })));
-  await onEveryNode('fencing to finish', async (node) => !(await hasPendingRequest(lab, node)));
+  await onEveryNode('fencing to finish', async (node) => (await countRequests(lab, node, 'pending')) === 0);
   // A target may have answered just before it lost power.
   await onEveryNode('Pacemaker to run', (node) => lab.status(node));
 }
 
 /** Ignores the requests of other nodes, because a request stays pending if its origin fails. */
-async function hasPendingRequest(lab: Lab, node: string): Promise<boolean> {
+export async function countRequests(lab: Lab, node: string, status: 'pending' | 'failed'): Promise<number> {
   const history = parseXml(await lab.node(node).run(HISTORY, { timeout_ms: 10_000 }));
-  return descendants(history, 'fence_event').some(
-    ({ attributes }) => attributes.get('status') === 'pending' && attributes.get('origin') === node,
-  );
+  return descendants(history, 'fence_event').filter(
+    ({ attributes }) => attributes.get('status') === status && attributes.get('origin') === node,
+  ).length;
 }

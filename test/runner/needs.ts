@@ -70,7 +70,13 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
         ...(/ --pacemaker[ =]3/.test(line) ? ['debian-13'] : []),
       ];
       const quorum = / --(admin|witness|differential)/.test(line) ? QUORUM_DEVICE : [];
-      const packages = [...(images.length > 0 ? bootstrap : CLUSTER), ...quorum, 'swtpm', 'nftables'];
+      const packages = [
+        ...(images.length > 0 ? bootstrap : CLUSTER),
+        ...quorum,
+        'swtpm',
+        'nftables',
+        'strace',
+      ];
       return withGuests(packages, ['build', ...images]);
     }
     case 'bench': {
@@ -86,8 +92,8 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
       if (args.includes('--density')) return withGuests(CLUSTER, ['build'], 7000);
       if (args.includes('--outage')) {
         return args.includes('3.0')
-          ? withGuests(bootstrap, ['build', 'debian-13'], 7000)
-          : withGuests([...CLUSTER, ...QUORUM_DEVICE], ['build'], 7000);
+          ? withGuests(bootstrap, ['build', 'guest-disk', 'debian-13'], 7000)
+          : withGuests([...bootstrap, ...QUORUM_DEVICE], ['build', 'guest-disk'], 7000);
       }
       // A protected Debian guest of 1 GiB, its replica, and an unprotected guest.
       const memory_mib = 4600;

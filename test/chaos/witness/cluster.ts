@@ -13,6 +13,8 @@ export const WITNESS_CLUSTER: LabOptions = {
   token_ms: 1000,
   consensus_ms: 1200,
   qdevice_timeout_ms: 1750,
+  // A small state directory has no room for the failover journal.
+  small_directories: false,
 };
 
 /** Many steps end with an initial sync, so the guest is as small as the databases allow. */
@@ -31,7 +33,9 @@ export async function createArmedGuest(
   const [witness] = await setUpWitnesses(lab);
   if (!witness) throw new Error('the test cluster has no witness');
   await createGuest(guest, { disk, format, compare: false, memory_mib: MEMORY_MIB });
-  await lab.node('n1').run(['kemari', 'tune', '--apply']);
+  await lab
+    .node('n1')
+    .run(['kemari', 'tune', '--apply', ...(disk === 'shared' ? ['--failover-journal'] : [])]);
   await Promise.all([guest.armed(), sleep(LOAD_CHECK_INTERVAL_MS)]);
   return witness;
 }

@@ -1,10 +1,9 @@
 // Hosts that continue after their peer has used the witness, and host failures together with a second fault.
-import { waitFor } from '../../lab/wait-for.js';
 import { AFTER_REJOIN, SIDES, command, onHost, otherSide, signal, type Side } from '../fault.js';
+import type { GuestKind } from '../guest.js';
 import { FENCE_DELAY, poweredOff } from '../pending-fencing.js';
 import { assertNoOutput, powerOnAll } from '../sequences/steps.js';
 import {
-  WAIT,
   afterLossOf,
   answers,
   disarmed,
@@ -26,11 +25,6 @@ async function hangUntilReplaced(context: WitnessContext, side: Side): Promise<v
   const { lab } = context.guest;
   const since_ms = Date.now();
   await (side === 'primary' ? hangBeforeAck(context) : lab.power.hang(context.secondary));
-  if (side === 'primary' && context.disk === 'shared') {
-    const isUnclean = async () => (await lab.status(context.secondary)).nodes.some(({ unclean }) => unclean);
-    await waitFor('an unclean node', isUnclean, WAIT);
-    return;
-  }
   await answers(context);
   if ((await lab.events()).some(({ time_ms, event }) => time_ms >= since_ms && event === 'off'))
     throw new Error(`the guest answered only after ${context[side]} was fenced`);
@@ -103,15 +97,31 @@ const together = (
     Promise.all([powerOnAll(context), witnessDoes(context, how === 'hang' ? 'unhang' : 'start')]),
 });
 
-const ofSide = (side: Side): readonly WitnessFault[] => [
+const disarm = (context: WitnessContext, side: Side, ...options: string[]) =>
+  command(context, side, 'kemari', 'disarm', context.guest.resource, ...options);
+
+/** The lost primary may have written to a shared disk after the last checkpoint, so the replica must not resume. */
+const COLD_BOOT: WitnessFault = {
+  name: 'the witness and the primary host fail together, then the operator disarms the pair with a cold boot',
+  then: 'moves',
+  mayReboot: true,
+  begin: async (context) => {
+    await failTogether(context, 'primary', 'kill');
+    await disarm(context, 'secondary', '--cold-boot');
+    await context.guest.promotedOn(context.secondary);
+  },
+  end: (context) => Promise.all([powerOnAll(context), witnessDoes(context, 'start')]),
+};
+
+const ofSide = (side: Side, { disk }: GuestKind): readonly WitnessFault[] => [
   continues(side, false),
   continues(side, true),
   afterDisarming(side === 'primary' ? WITNESS_KILLED : WITNESS_HANGS, side),
   together(side, 'hang', 'the witness returns', (context) => witnessDoes(context, 'unhang')),
   together(side, 'kill', 'the host returns', powerOnAll),
-  together(side, 'kill', 'the operator disarms the pair', (context) =>
-    command(context, otherSide(side), 'kemari', 'disarm', context.guest.resource),
-  ),
+  side === 'primary' && disk === 'shared'
+    ? COLD_BOOT
+    : together(side, 'kill', 'the operator disarms the pair', (context) => disarm(context, otherSide(side))),
   {
     name: `the ${side} host fails while its peer's supervisor restarts`,
     then: afterLossOf(side),
@@ -122,7 +132,7 @@ const ofSide = (side: Side): readonly WitnessFault[] => [
   },
 ];
 
-export const HOSTS: readonly WitnessFault[] = [
-  ...SIDES.flatMap(ofSide),
+export const hostFaults = (kind: GuestKind): readonly WitnessFault[] => [
+  ...SIDES.flatMap((side) => ofSide(side, kind)),
   afterDisarming(PARAMETER_REMOVED, 'primary'),
 ];

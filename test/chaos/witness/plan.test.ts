@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { DEFAULT_GUEST } from '../guest.js';
 import { witnessFaultsNamed, witnessStepOf } from './plan.js';
 
 const NAMES = witnessFaultsNamed('').map(({ name }) => name);
@@ -17,6 +18,16 @@ test('each round runs every fault once, in an order that the seed determines', (
 
 test('115 steps cover every fault', () => {
   expect(NAMES.length).toBeLessThanOrEqual(115);
+});
+
+test('only a shared disk has the faults of the failover journal, and they start each round', () => {
+  const shared = { ...DEFAULT_GUEST, disk: 'shared' } as const;
+  const journal = witnessFaultsNamed('failover journal', shared);
+  expect([journal.length, witnessFaultsNamed('failover journal').length]).toEqual([7, 0]);
+  for (const first of [1, witnessFaultsNamed('', shared).length + 1]) {
+    const faults = journal.map((_, index) => witnessStepOf(17, first + index, '', shared).fault);
+    expect(new Set(faults)).toEqual(new Set(journal));
+  }
 });
 
 test('a name restricts the rounds to its faults', () => {

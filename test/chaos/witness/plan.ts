@@ -1,12 +1,13 @@
 // Derives the steps of `--witness` from the seed. A run consists of rounds. Each round has every fault once, in random
-// order.
+// order. The faults of the failover journal come first, so that a short run has them too.
 import fc from 'fast-check';
 import type { Fault } from '../fault.js';
 import { CLOCKS, FAULTS } from '../faults.js';
 import { matchesName } from '../former-names.js';
 import { DEFAULT_GUEST } from '../guest.js';
 import { lastingFaults } from '../lasting-faults.js';
-import { HOSTS } from './hosts.js';
+import { hostFaults } from './hosts.js';
+import { JOURNAL } from './journal.js';
 import { PARTITIONS } from './partitions.js';
 import type { WitnessFault } from './steps.js';
 import { THIRD_MACHINE } from './third-machine.js';
@@ -41,11 +42,15 @@ const WITNESS_FAULTS: readonly WitnessFault[] = [
   })),
   ...THIRD_MACHINE,
   ...PARTITIONS,
-  ...HOSTS,
 ];
 
 export const witnessFaultsNamed = (text: string, kind = DEFAULT_GUEST): readonly WitnessFault[] =>
-  [...WITNESS_FAULTS, ...lastingFaults(kind)].filter(({ name }) => matchesName(name, text));
+  [
+    ...WITNESS_FAULTS,
+    ...hostFaults(kind),
+    ...lastingFaults(kind),
+    ...(kind.disk === 'shared' ? JOURNAL : []),
+  ].filter(({ name }) => matchesName(name, text));
 
 /** Returns step `number` of a seed, among the faults whose name contains `named`. */
 export function witnessStepOf(seed: number, number: number, named = '', kind = DEFAULT_GUEST): WitnessStep {
@@ -55,8 +60,13 @@ export function witnessStepOf(seed: number, number: number, named = '', kind = D
   const round = fc.tuple(...steps).chain((all) => fc.shuffledSubarray(all, { minLength: all.length }));
   const round_number = Math.floor((number - 1) / steps.length);
   // fast-check favours small numbers unless `unbiased` is set.
-  const [shuffled] = fc.sample(round, { seed: seed * 10_000 + round_number, numRuns: 1, unbiased: true });
-  const step = shuffled?.[(number - 1) % steps.length];
+  const [shuffled = []] = fc.sample(round, {
+    seed: seed * 10_000 + round_number,
+    numRuns: 1,
+    unbiased: true,
+  });
+  const rank = ({ fault }: WitnessStep) => (JOURNAL.includes(fault) ? 0 : 1);
+  const step = shuffled.sort((one, other) => rank(one) - rank(other))[(number - 1) % steps.length];
   if (!step) throw new Error('fast-check returned no sample');
   return step;
 }

@@ -1,5 +1,6 @@
 // Runs the steps of `--witness` while the databases keep writing.
 import { readFile } from 'node:fs/promises';
+import { hasJournal, recordsJournal } from '../../lab/kemari/journal.js';
 import type { Witness } from '../../lab/kemari/witness.js';
 import { Partitions } from '../../lab/partitions.js';
 import { hasVote } from '../../lab/qnetd.js';
@@ -23,14 +24,12 @@ const USES = {
 
 export class WitnessSession {
   readonly #guest: ProtectedGuest;
-  readonly #disk: DiskMode;
   readonly #witness: Witness;
   readonly #writers: Writers;
   #late_frames = 0;
 
-  private constructor(guest: ProtectedGuest, disk: DiskMode, witness: Witness, writers: Writers) {
+  private constructor(guest: ProtectedGuest, witness: Witness, writers: Writers) {
     this.#guest = guest;
-    this.#disk = disk;
     this.#witness = witness;
     this.#writers = writers;
   }
@@ -41,12 +40,12 @@ export class WitnessSession {
     format: GuestKind['format'],
   ): Promise<WitnessSession> {
     const witness = await createArmedGuest(guest, disk, format);
-    return new WitnessSession(guest, disk, witness, await Writers.start(guest, disk));
+    return new WitnessSession(guest, witness, await Writers.start(guest, disk));
   }
 
   async run({ fault, holds_ms }: WitnessStep, power_cuts: boolean): Promise<CheckedOutcome> {
     const guest = this.#guest;
-    const more = { witness: this.#witness, partitions: new Partitions(guest.lab), disk: this.#disk };
+    const more = { witness: this.#witness, partitions: new Partitions(guest.lab), writers: this.#writers };
     const step: Fault = {
       ...fault,
       begin: (context) => fault.begin({ ...context, ...more }),
@@ -61,11 +60,7 @@ export class WitnessSession {
     const remarks = await this.#usesSince(before.uses);
     const last_check = await checkAfterStep(guest, power_cuts, this.#checks());
     await this.#writers.check(fault.mayReboot === true);
-    if (
-      this.#disk === 'shared' &&
-      (await this.#usesSince(before.uses)).includes(USES['"before_fencing":true'])
-    )
-      throw new Error('the guest has a shared disk, but was promoted before the fencing');
+    await this.#assertNoJournal();
     const late_frames = this.#late_frames - before.late_frames;
     return {
       ...outcome,
@@ -96,6 +91,13 @@ export class WitnessSession {
         return { check: async () => (this.#late_frames += (await monitor.check()).late_frames) };
       },
     };
+  }
+
+  async #assertNoJournal(): Promise<void> {
+    const { lab, resource } = this.#guest;
+    for (const node of lab.nodes)
+      if (hasJournal(lab, node, resource) || (await recordsJournal(lab, node, resource)))
+        throw new Error(`the guest is protected, but ${node} still has or records a failover journal`);
   }
 
   async #logsShowArmed(): Promise<boolean> {

@@ -5,13 +5,13 @@ import { resourceStatus } from '../../lab/kemari/status.js';
 import type { Witness } from '../../lab/kemari/witness.js';
 import type { Partitions } from '../../lab/partitions.js';
 import { waitFor } from '../../lab/wait-for.js';
-import type { DiskMode } from '../../scenarios/protected-guest.js';
 import { SIDES, command, type Fault, type FaultContext, type Side } from '../fault.js';
+import type { Writers } from '../writers.js';
 
 export interface WitnessContext extends FaultContext {
   readonly witness: Witness;
   readonly partitions: Partitions;
-  readonly disk: DiskMode;
+  readonly writers: Writers;
 }
 
 export interface WitnessFault extends Fault<WitnessContext> {

@@ -13,7 +13,7 @@ say() { echo "hosts with $suite: $*" >&2; }
 
 packages=(
 	corosync corosync-qdevice corosync-qnetd pacemaker pacemaker-cli-utils pacemaker-resource-agents pcs resource-agents libxml2-utils
-	qemu-system-x86 qemu-utils seabios swtpm nftables iproute2 util-linux procps nodejs
+	qemu-system-x86 qemu-utils seabios swtpm nftables iproute2 util-linux procps strace nodejs
 	# debootstrap does not resolve virtual packages.
 	python3-cffi-backend
 )

@@ -3,6 +3,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Lab } from '../lab.js';
 import { waitFor } from '../wait-for.js';
 
+export interface JournalStatus {
+  readonly state: 'waiting' | 'merging';
+  readonly bytes: number;
+  readonly limit_bytes: number;
+  readonly pending_batches: number;
+  readonly error?: string | null;
+}
+
 export interface EngineStatus {
   /** Changes each time the engine starts. */
   readonly engine_id: string;
@@ -25,6 +33,7 @@ export interface EngineStatus {
   readonly tuning: { readonly sync_mode: string; readonly freeze_timeout_ms: number };
   readonly compare?: { readonly active: boolean; readonly fallback: string | null };
   readonly follower?: string;
+  readonly journal?: JournalStatus | null;
   readonly promotion_us: { readonly load: number; readonly total: number } | null;
 }
 
