@@ -2,6 +2,7 @@
 import { appendFile, cp, mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Plan } from '../../../src/tune/plan.js';
+import { bootAndRecount, shutDownAndCheckDisk } from '../../chaos/databases.js';
 import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
 import { createCommand } from '../../lab/kemari/resource.js';
 import { setUpWitnesses, witnessParameter } from '../../lab/kemari/witness.js';
@@ -11,11 +12,11 @@ import { PROJECT } from '../../lab/project.js';
 import { hasVote } from '../../lab/qnetd.js';
 import type { LabOptions } from '../../lab/settings.js';
 import { loadThresholdApplied } from '../../lab/throttle.js';
-import { assertConnectionIntact } from '../../lab/traffic/answers.js';
+import { assertConnectionIntact, type Answer } from '../../lab/traffic/answers.js';
 import { Traffic } from '../../lab/traffic/traffic.js';
-import { VERIFIER_DISK_SIZE, WriteVerifier } from '../../lab/traffic/write-verifier.js';
+import { VERIFIER_DISK_SIZE, WriteVerifier, capBackoff } from '../../lab/traffic/write-verifier.js';
 import { waitFor } from '../../lab/wait-for.js';
-import { ProtectedGuest } from '../../scenarios/protected-guest.js';
+import { ProtectedGuest, type DiskMode } from '../../scenarios/protected-guest.js';
 import { GUEST_MIB, placementOf, type Placement } from '../density/fleet.js';
 
 const FENCE_DURATION_S = 10;
@@ -26,24 +27,35 @@ export const OTHER = 'other';
 const INTERVAL_US = { first: 10_000, further: 100_000 };
 const WRITE_PAUSE_S = 0.2;
 
+/** A connection whose gaps are measured. */
+interface Client {
+  readonly answers: readonly Pick<Answer, 'arrived_ms'>[];
+  /** Waits for `count` more answers. */
+  answered(count: number): Promise<void>;
+}
+
 export class OutageCluster {
   readonly lab: Lab;
+  /** Selects small guests with replicated disks, or one database guest with a shared disk. */
+  readonly disk: DiskMode;
   /** The directory that `keepLogs` fills. */
   readonly logs: string;
   readonly guests: ProtectedGuest[] = [];
   /** One connection to each guest. It stays open through all rounds. */
-  readonly traffics: Traffic[] = [];
+  readonly clients: Client[] = [];
+  readonly #traffics: Traffic[] = [];
   #usesWitness = false;
 
-  private constructor(lab: Lab, name: string) {
+  private constructor(lab: Lab, name: string, disk: DiskMode) {
     this.lab = lab;
+    this.disk = disk;
     this.logs = join(PROJECT, 'cache/bench/logs', name);
   }
 
   /** Runs `work` on a new cluster with one guest. Then checks that no reply and no write was lost. */
   static async with(
     name: string,
-    options: LabOptions,
+    { disk, ...options }: LabOptions & { readonly disk: DiskMode },
     work: (cluster: OutageCluster) => Promise<void>,
   ): Promise<void> {
     const { lab } = await ProtectedGuest.hosts({
@@ -51,16 +63,14 @@ export class OutageCluster {
       default_timers: true,
       fence_duration_s: FENCE_DURATION_S,
     });
-    const cluster = new OutageCluster(lab, name);
+    const cluster = new OutageCluster(lab, name, disk);
     try {
       await rm(cluster.logs, { recursive: true, force: true });
       await setUpWitnesses(lab);
       await cluster.#run(['pcs', 'resource', 'create', OTHER, 'ocf:pacemaker:Dummy']);
-      await cluster.growTo(1);
-      const writer = await WriteVerifier.open(lab, 'file', { pause_s: WRITE_PAUSE_S });
+      const verify = await (disk === 'shared' ? cluster.#startDatabase() : cluster.#startSmallGuest());
       await work(cluster);
-      await writer.close();
-      for (const traffic of cluster.traffics) assertConnectionIntact(await traffic.stop());
+      await verify();
     } catch (error) {
       throw new Error(`the logs are in ${cluster.logs}`, { cause: error });
     } finally {
@@ -68,9 +78,35 @@ export class OutageCluster {
     }
   }
 
+  /** Returns the check that ends the run. */
+  async #startSmallGuest(): Promise<() => Promise<void>> {
+    await this.growTo(1);
+    const writer = await WriteVerifier.open(this.lab, 'file', { pause_s: WRITE_PAUSE_S });
+    return async () => {
+      await writer.close();
+      for (const traffic of this.#traffics) assertConnectionIntact(await traffic.stop());
+    };
+  }
+
+  /** Like `#startSmallGuest`. Each answer of this guest is a commit of PostgreSQL. */
+  async #startDatabase(): Promise<() => Promise<void>> {
+    const guest = new ProtectedGuest(this.lab);
+    await guest.createWithDatabases('shared');
+    this.guests.push(guest);
+    await capBackoff(this.lab);
+    const writer = await WriteVerifier.open(this.lab, 'PostgreSQL', { pause_s: INTERVAL_US.first / 1e6 });
+    this.clients.push({ answers: writer.answers, answered: (count) => writer.waitForEntries(count) });
+    return async () => {
+      await this.ready();
+      await writer.close();
+      await shutDownAndCheckDisk(guest, 'shared');
+      await bootAndRecount(guest, [writer]);
+    };
+  }
+
   /** Adds guests with replicated disks until there are `count`, and connects to them. */
   async growTo(count: number): Promise<void> {
-    const { lab, guests, traffics } = this;
+    const { lab, guests, clients } = this;
     // The new guests have no witness until the next `tune`.
     this.#usesWitness = false;
     while (guests.length < count) {
@@ -84,9 +120,11 @@ export class OutageCluster {
       guests.push(guest);
     }
     await this.#protected();
-    for (const { address } of guests.slice(traffics.length)) {
-      const interval_us = traffics.length === 0 ? INTERVAL_US.first : INTERVAL_US.further;
-      traffics.push(await Traffic.start(lab, { address, interval_us }));
+    for (const { address } of guests.slice(clients.length)) {
+      const interval_us = clients.length === 0 ? INTERVAL_US.first : INTERVAL_US.further;
+      const traffic = await Traffic.start(lab, { address, interval_us });
+      this.#traffics.push(traffic);
+      clients.push({ answers: traffic.answers.list, answered: (count) => traffic.answered(count) });
     }
   }
 

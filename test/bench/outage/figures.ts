@@ -22,7 +22,11 @@ export interface Series {
 }
 
 /** Finds the longest gap that ends after the power cut. */
-export function outageOf(answers: readonly Answer[], cut_ms: number, fenced_ms: number): Outage {
+export function outageOf(
+  answers: readonly Pick<Answer, 'arrived_ms'>[],
+  cut_ms: number,
+  fenced_ms: number,
+): Outage {
   let longest: Outage = { gap_ms: 0, waited: false };
   for (const [index, { arrived_ms }] of answers.entries()) {
     const previous_ms = answers[index - 1]?.arrived_ms ?? cut_ms;

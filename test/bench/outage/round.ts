@@ -1,11 +1,12 @@
 // One round of the outage benchmark: a node loses power, is fenced and boots again.
 import { readFile } from 'node:fs/promises';
 import { stamp_ms } from '../../demo/cluster-watch.js';
+import { hasJournal } from '../../lab/kemari/journal.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { OTHER, WAIT, type OutageCluster } from './cluster.js';
 import { outageOf, type Outage } from './figures.js';
 
-/** These replies must follow the fencing, so that the measurement includes a gap that the fencing ends. */
+/** These replies must follow the fencing and any merge, so that the measurement includes a gap that they end. */
 const REPLIES_AFTER_FENCING = 3;
 /** More replies than can be under way when a link is cut. */
 const REPLIES_AFTER_CUT = 20;
@@ -18,7 +19,7 @@ export interface Round extends Outage {
 
 /** Returns the outage of the slowest guest. The cluster must be ready. */
 export async function cutPower(cluster: OutageCluster, victim: string): Promise<Round> {
-  const { lab, traffics } = cluster;
+  const { lab, guests, clients } = cluster;
   const survivors = lab.nodes.filter((node) => node !== victim);
   await cluster.placeOther(victim);
   const { dc, instances } = await lab.status(victim);
@@ -33,8 +34,15 @@ export async function cutPower(cluster: OutageCluster, victim: string): Promise<
       (await lab.events()).find((one) => one.event === 'off' && one.node === victim && one.time_ms > cut_ms),
     { ...WAIT, interval_ms: 100 },
   );
-  await Promise.all(traffics.map((traffic) => traffic.answered(REPLIES_AFTER_FENCING)));
-  const outages = traffics.map(({ answers }) => outageOf(answers.list, cut_ms, fenced_ms));
+  const answered = () => Promise.all(clients.map((client) => client.answered(REPLIES_AFTER_FENCING)));
+  await answered();
+  if (cluster.disk === 'shared') {
+    const isMerged = () =>
+      !survivors.some((node) => guests.some(({ resource }) => hasJournal(lab, node, resource)));
+    await waitFor('the merge of the failover journal', isMerged, { ...WAIT, interval_ms: 100 });
+    await answered();
+  }
+  const outages = clients.map(({ answers }) => outageOf(answers, cut_ms, fenced_ms));
   const gap_ms = Math.max(...outages.map((one) => one.gap_ms));
   const waited = outages.some((one) => one.waited);
 
@@ -50,24 +58,24 @@ export async function cutPower(cluster: OutageCluster, victim: string): Promise<
   const after = (time_ms: number) => `${(time_ms / 1000).toFixed(2)} s`;
   const summary =
     `gap ${after(gap_ms)}, fenced after ${after(fenced_ms - cut_ms)}${waited ? ', WAITED' : ''}; ` +
-    `${victim} (${victim === dc ? 'DC' : 'not DC'}, ${primaries} of ${traffics.length} primaries) ` +
+    `${victim} (${victim === dc ? 'DC' : 'not DC'}, ${primaries} of ${guests.length} primaries) ` +
     `lost power at ${new Date(cut_ms).toTimeString().slice(0, 8)}.${String(cut_ms % 1000).padStart(3, '0')}`;
   return { gap_ms, waited, victim_was_dc: victim === dc, summary };
 }
 
 /** Cuts the sync cable of `node` until the guest answers again. The cluster must be ready. */
 export async function cutSyncLink(
-  { lab, guests, traffics }: OutageCluster,
+  { lab, guests, clients }: OutageCluster,
   node: string,
   primary: string,
 ): Promise<Round> {
   const { dc } = await lab.status(node);
   const cut_ms = Date.now();
   await lab.power.cut(node, 'sync');
-  await Promise.all(traffics.map((traffic) => traffic.answered(REPLIES_AFTER_CUT)));
+  await Promise.all(clients.map((client) => client.answered(REPLIES_AFTER_CUT)));
   await Promise.all(guests.map((guest) => guest.state(primary, ['solo'])));
   await lab.power.uncut(node, 'sync');
-  const gap_ms = Math.max(...traffics.map(({ answers }) => outageOf(answers.list, cut_ms, Infinity).gap_ms));
+  const gap_ms = Math.max(...clients.map(({ answers }) => outageOf(answers, cut_ms, Infinity).gap_ms));
   const summary = `gap ${(gap_ms / 1000).toFixed(2)} s; ${node} lost its sync link`;
   return { gap_ms, waited: false, victim_was_dc: node === dc, summary };
 }

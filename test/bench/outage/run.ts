@@ -1,6 +1,7 @@
 // npm run bench -- --outage: measures the gap after a power failure, before and after `kemari tune --apply`.
 import type { Reporter } from '../../demo/reporter.js';
 import type { LabOptions } from '../../lab/settings.js';
+import type { DiskMode } from '../../scenarios/protected-guest.js';
 import type { Arguments } from '../arguments.js';
 import { spin } from '../cluster/measure.js';
 import type { Placement } from '../density/fleet.js';
@@ -28,6 +29,7 @@ const LAYOUTS: readonly Layout[] = [
 const PARTS = [
   'outage-secondary',
   'outage-primary',
+  'outage-shared',
   'outage-sync-link',
   'outage-fast',
   'outage-ten-vms',
@@ -40,7 +42,7 @@ const LAYOUT_NAMES = LAYOUTS.map(({ name }) => name);
 export const OUTAGE: readonly string[] = [...PARTS, ...LAYOUT_NAMES];
 
 const MANY_GUESTS = 10;
-/** With these limits, the losses of a primary on Pacemaker 3.0 add up to 20. */
+/** With these limits, the losses of a primary on Pacemaker 3.0 with replicated disks add up to 20. */
 const ROUNDS_MAX_ON_3_0 = { outage_rounds: 6, outage_ten_vms_rounds: 2 };
 
 export async function measureOutage(wanted: Arguments, reporter: Reporter): Promise<Run> {
@@ -72,6 +74,11 @@ class OutageRun {
       await this.#attempt(layout.title, parts, () =>
         this.#on(layout, '', (cluster) => this.#compare(cluster, layout.title, parts)),
       );
+      const shared = (['outage-shared'] as const).filter((part) => this.#selects(part));
+      const title = `${layout.title} with a shared disk`;
+      await this.#attempt(title, shared, () =>
+        this.#on(layout, '-shared', (cluster) => this.#compare(cluster, title, shared), 'shared'),
+      );
     }
     if (layouts.length > 0 && this.#selects('outage-saturation'))
       await this.#attempt('CPU saturation', ['outage-saturation'], () => this.#saturate(layouts));
@@ -98,11 +105,16 @@ class OutageRun {
     }
   }
 
-  #on({ name, options }: Layout, suffix: string, work: (cluster: OutageCluster) => Promise<void>) {
+  #on(
+    { name, options }: Layout,
+    suffix: string,
+    work: (cluster: OutageCluster) => Promise<void>,
+    disk: DiskMode = 'replicated',
+  ) {
     const { pacemaker } = this.#wanted;
     const debian = pacemaker === '3.0' ? 'trixie' : undefined;
     this.#reporter.say('starting a cluster with one guest');
-    return OutageCluster.with(`${name}${suffix}-${pacemaker}`, { ...options, debian }, work);
+    return OutageCluster.with(`${name}${suffix}-${pacemaker}`, { ...options, debian, disk }, work);
   }
 
   async #compare(cluster: OutageCluster, title: string, parts: readonly Part[]): Promise<void> {
@@ -149,6 +161,11 @@ class OutageRun {
     if (parts.includes('outage-primary')) {
       await cluster.tune();
       await losePrimaries('primary');
+    }
+    if (parts.includes('outage-shared')) {
+      await cluster.tune('--failover-journal');
+      const count = Math.ceil(settings.outage_rounds / 2);
+      await measure('shared', count, (index) => losePrimary(cluster, index, count));
     }
     if (parts.includes('outage-sync-link')) {
       await cluster.tune();
