@@ -106,7 +106,9 @@ function assessPrimary(
       );
     case 'unprotected': {
       const checkLink = `check the sync link and the other node with kemari doctor; ${node} retries automatically (see docs/troubleshooting.md)`;
-      const obstacle: Obstacle = missingSecondary(evidence, node) ?? [reason, remedy ?? checkLink];
+      // A guest on a failover journal gets no replica in any case.
+      const missing = loss?.cause?.code === 'failover-journal' ? undefined : missingSecondary(evidence, node);
+      const obstacle: Obstacle = missing ?? [reason, remedy ?? checkLink];
       return advise(...obstacle);
     }
   }

@@ -64,11 +64,12 @@ const suspendModes = new Map([
 ]);
 
 function engineRows(engine: ReportedEngineStatus, since: number | null | undefined): Row[] {
-  const { peer, pause_us: pause, sync_progress: progress } = engine;
+  const { peer, journal, pause_us: pause, sync_progress: progress } = engine;
   const moment =
     typeof since === 'number' && Number.isSafeInteger(since) ? ` since ${formatTimestamp(since)}` : '';
   const rows: Row[] = [['state', `${engine.role}, ${engine.state}${moment}`]];
   if (progress) rows.push(['sync', describeProgress(progress)]);
+  if (journal) rows.push(['journal', `${journal.state}, ${Math.ceil(journal.bytes / 2 ** 20)} MiB`]);
   rows.push(['generation', `${engine.generation}, epoch ${engine.epoch}`]);
   rows.push(['peer', `${peer.node ?? 'the other node'}, ${peer.connected ? 'connected' : 'not connected'}`]);
   if (engine.transport === 'plain') rows.push(['sync link', 'NOT ENCRYPTED (transport plain)']);
