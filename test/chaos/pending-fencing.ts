@@ -15,7 +15,7 @@ const HISTORY = ['stonith_admin', '--history', '*', '--verbose', '--output-as=xm
 
 /** Waits until the fence device has powered off one of `nodes` after `since_ms`. */
 export async function poweredOff(
-  { guest: { lab } }: FaultContext,
+  { guest: { lab } }: Pick<FaultContext, 'guest'>,
   since_ms: number,
   nodes = lab.nodes,
 ): Promise<void> {

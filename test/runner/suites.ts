@@ -322,7 +322,7 @@ export const LONG_SUITES: readonly Suite[] = [
   {
     name: 'witness',
     description: 'A cluster with a witness: failover before the fencing ends, and kemari tune',
-    packages: [...CLUSTER, ...QUORUM_DEVICE],
+    packages: [...CLUSTER, ...QUORUM_DEVICE, 'tgt', 'qemu-block-extra'],
     vitest: [scenarios('witness')],
   },
   {
@@ -355,7 +355,7 @@ export const LONG_SUITES: readonly Suite[] = [
   {
     name: 'ceph',
     description: 'Failover with a Ceph RBD disk',
-    packages: [...CLUSTER, 'qemu-block-extra', 'ceph-mon', 'ceph-osd', 'ceph-common'],
+    packages: [...CLUSTER, ...QUORUM_DEVICE, 'qemu-block-extra', 'ceph-mon', 'ceph-osd', 'ceph-common'],
     memory_mib: 3600,
     vitest: [scenarios('ceph')],
   },

@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use self::holding_proxy::HoldingProxy;
 use crate::common::disk::{WriteVerifier, store, stored, with_disk, with_replicated_disk};
 use crate::common::engine::{Engine, spec};
+use crate::common::loop_device::LoopDevice;
 use crate::common::{Lab, eventually, in_guest_lab};
 
 /// The guest writes this entry to the block of entry 20, because its offset wraps around.
@@ -177,10 +178,11 @@ fn cold_boot_after_a_crash_finds_every_confirmed_entry() {
 }
 
 #[test]
-fn guest_keeps_its_journal_and_gets_no_replica_until_the_merge() {
+fn guest_on_a_block_device_keeps_its_journal_and_gets_no_replica_until_the_merge() {
     in_guest_lab(|lab| {
         let store = store(lab);
-        let specs = [1, 2].map(|node| with_disk(spec(lab, node), &store));
+        let device = LoopDevice::attach(&store);
+        let specs = [1, 2].map(|node| with_disk(spec(lab, node), device.path()));
         let (primary, survivor, mut verifier) = protect(&specs);
         primary.kill();
         let returned = Engine::start(&specs[0]);

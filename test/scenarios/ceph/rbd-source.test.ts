@@ -10,6 +10,7 @@ import { waitFor } from '../../lab/wait-for.js';
 import { useProtectedGuest } from '../hooks.js';
 import { kemari, pcsResource } from '../operations/disk-commands.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
+import { resumeOnJournal, tuneWithJournal } from '../witness/journal-steps.js';
 
 const WAIT = { timeout_ms: 120_000 };
 const MONITOR = nodeAddress('sync', 3);
@@ -79,4 +80,14 @@ test('a backup is restored to the RBD image', async () => {
   const restored = await waitFor('the guest to boot', () => WriteVerifier.open(guest.lab), WAIT);
   expect(restored.entries).toBe(before.entries);
   await restored.close();
+});
+
+test('a guest with a failover journal reads the locked image before the fencing ends', async () => {
+  await guest.protected();
+  await tuneWithJournal(guest);
+  const { secondary, verifier, fence } = await resumeOnJournal(guest);
+  await fence();
+  expect(await guest.protected()).toBe(secondary);
+  await verifier.waitForEntries(20);
+  await verifier.close();
 });

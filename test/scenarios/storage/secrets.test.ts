@@ -5,12 +5,12 @@
 import { readFile } from 'node:fs/promises';
 import { execa } from 'execa';
 import { beforeAll, expect, test } from 'vitest';
+import { TARGET, TARGET_ADDRESS, startTarget } from '../../lab/iscsi.js';
 import { domainPath, domainXml } from '../../lab/kemari/domain.js';
 import { ask } from '../../lab/kemari/guest-shell.js';
 import { importWithSecrets } from '../../lab/kemari/import.js';
 import { AGENT } from '../../lab/kemari/install.js';
 import { createCommand, moveCommand } from '../../lab/kemari/resource.js';
-import { POWER_ADDRESS as TARGET_ADDRESS } from '../../lab/networks.js';
 import { WriteVerifier } from '../../lab/traffic/write-verifier.js';
 import { vncAccepts } from '../../lab/vnc.js';
 import { waitFor } from '../../lab/wait-for.js';
@@ -21,7 +21,6 @@ import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 const WAIT = { timeout_ms: 120_000 };
 const SHELL_PORT = 7001;
 const VNC_PORT = 5910;
-const TARGET = 'iqn.2026-01.org.kemari:store';
 const [RAW, OVERLAY] = ['/var/lib/vdb.luks', '/srv/vdc.qcow2'];
 const [CHAP, PASSPHRASE, DISPLAY] = ['chap-Vq81mzXe4', 'luks, Tk39wqPa7', 'Zr5,kq8W'];
 const [CHAP_UUID, KEY_UUID] = [
@@ -52,21 +51,17 @@ const write = (block: number, word: string) =>
 const read = (block: number) =>
   inGuest(`busybox dd if=/dev/vdc bs=4096 skip=${block} count=1 iflag=direct 2>/dev/null | busybox head -1`);
 
-/** The target runs outside the nodes, so that it survives their failures. */
-async function startTarget(): Promise<void> {
+async function exportUnits(): Promise<void> {
   const { run } = guest.lab;
-  await guest.lab.hub.run([
-    ...['bash', '-ec'],
-    `export TGT_IPC_SOCKET=${run}/tgtd.sock
-    tgtd --iscsi portal=${TARGET_ADDRESS}:3260 </dev/null &>/dev/null
-    admin() { tgtadm --lld iscsi "$@"; }
-    admin --op new --mode target --tid 1 -T ${TARGET}
+  await startTarget(
+    guest.lab,
+    `
     admin --op new --mode logicalunit --tid 1 --lun 1 -b ${run}/disks/store/unit1
     admin --op new --mode logicalunit --tid 1 --lun 2 -b ${run}/disks/store/unit2
     admin --op new --mode account --user vms --password ${CHAP}
     admin --op bind --mode account --tid 1 --user vms
     admin --op bind --mode target --tid 1 --initiator-name iqn.2008-11.org.linux-kvm:${/<uuid>(.*)</.exec(domainXml())?.[1]}`,
-  ]);
+  );
 }
 
 beforeAll(async () => {
@@ -97,7 +92,7 @@ beforeAll(async () => {
     create -f qcow2 ${KEY} -o encrypt.format=luks,encrypt.key-secret=key,encrypt.iter-time=10 ${OVERLAY} 8M`,
   );
   await shell('n2', `${create}; ${createLuks} ${RAW} 32M`);
-  await startTarget();
+  await exportUnits();
   await guest.lab.node('n1').run(createCommand(RESOURCE, { disk_mode: 'vdb:replicated' }));
 });
 useProtectedGuest(() => guest);
