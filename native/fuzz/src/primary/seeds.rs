@@ -96,7 +96,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         replica(),
         event(PASS, 5),
         inbound(FrameKind::Hello),
-        welcome(Some(held.clone())),
+        welcome(Some(held)),
         epoch(),
     ];
     // An ack for the next epoch, which is only partially sent.

@@ -89,7 +89,9 @@ impl Journal {
         let records: Vec<_> = disks.chain(first_batch(epoch, numbers)).collect();
         let file = JournalFile::create(&settings.path, settings.max_bytes(), &records)?;
         let mut log = Log::default();
-        records.into_iter().for_each(|record| log.note(record));
+        for record in records {
+            log.note(record);
+        }
         Ok(Self::new(settings.clone(), stores, file, log))
     }
 

@@ -41,7 +41,7 @@ impl Site {
     fn new() -> Self {
         let site = Self(tempfile::tempdir().expect("a directory"));
         for name in ["a", "b"] {
-            fs::write(site.path(name), [0; BLOCK * BLOCKS]).expect("write");
+            fs::write(site.path(name), vec![0; BLOCK * BLOCKS]).expect("write");
         }
         site
     }

@@ -123,13 +123,7 @@ impl<P: Ports> Primary<P> {
             Command::AvoidPeer {} => self.avoid_peer(engine, reply),
             Command::AcceptPeers {} => self.accept_peers(reply),
             Command::Announce {} => self.announce(reply),
-            Command::ResizeDisk { .. } if self.guest.disks().has_journal() => reply.error(
-                ErrorCode::WrongRole,
-                "cannot resize a disk during a failover: wait until the failover journal is merged",
-            ),
-            Command::ResizeDisk { name, bytes } => {
-                self.change_drive(engine, (&name, DriveAction::Resize { bytes }, false), reply);
-            }
+            Command::ResizeDisk { name, bytes } => self.resize_disk(engine, &name, bytes, reply),
             Command::ChangeMedium { name, path, force } => {
                 self.change_drive(engine, (&name, DriveAction::for_medium(path), force), reply);
             }
@@ -162,6 +156,15 @@ impl<P: Ports> Primary<P> {
             self.publish_status(engine);
         }
         Ok(())
+    }
+
+    fn resize_disk(&mut self, engine: &Engine<P>, name: &str, bytes: u64, reply: ReplyHandle) {
+        if self.guest.disks().has_journal() {
+            let why =
+                "cannot resize a disk during a failover: wait until the failover journal is merged";
+            return reply.error(ErrorCode::WrongRole, why);
+        }
+        self.change_drive(engine, (name, DriveAction::Resize { bytes }, false), reply);
     }
 
     fn change_drive(

@@ -151,7 +151,7 @@ fn run(disk: &JournaledDisk, commits: Range<u8>) {
         disk.write(at(block_of(commit)), &block(commit))
             .expect("write");
         disk.flush().expect("flush");
-        let mut seen = [0; BLOCK * BLOCKS];
+        let mut seen = vec![0; BLOCK * BLOCKS];
         disk.read(0, &mut seen).expect("read");
         assert_eq!(super::first_bytes(&seen), after(commit));
     }
