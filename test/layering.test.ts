@@ -78,7 +78,7 @@ test('imports go one way', async () => {
 
 /** The folders of src/supervisor. Each may import only those before it, and the files at its top level import any. */
 const supervisorLayers = [
-  ...['model', 'cluster', 'process', 'freeze', 'network', 'health', 'client', 'boot'],
+  ...['model', 'cluster', 'process', 'freeze', 'network', 'health', 'client', 'boot', 'journal'],
   ...['instance', 'witness', 'settings', 'fencing', 'operations', '.'],
 ];
 

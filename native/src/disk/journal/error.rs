@@ -38,7 +38,7 @@ pub enum JournalError {
     },
     /// Something has changed an image since the journal was created.
     #[error(
-        "{store} was modified after the failover, so {path} may not fit it: see \"The failover journal\" in docs/witness.md"
+        "{store} was modified after the failover, so {path} may not fit it: see the failover journal in docs/witness.md"
     )]
     DiskModified {
         /// The backend name.
