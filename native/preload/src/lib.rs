@@ -7,7 +7,7 @@
 //! - it presents the guest's network sockets as TAP devices: see [`tap`];
 //! - it adapts KVM requests to frequent pauses: see [`kvm`];
 //! - it corrects the guest's clocks: see `kemari_guest_clock`, [`trap`] and [`clock`];
-//! - it drops the privileges of QEMU and `qemu-storage-daemon`: see [`confine`].
+//! - it drops the privileges of QEMU and `qemu-storage-daemon`: see [`confine`] and [`fallocate`].
 //!
 //! The library removes its environment variables, so QEMU's children are unaffected. In the interpreter of a wrapper script
 //! that ends in `exec qemu…`, it stays inactive and leaves the environment intact.
@@ -15,6 +15,7 @@
 mod clock;
 mod confine;
 mod dirty_log;
+mod fallocate;
 mod ioctl;
 mod kvm;
 mod main_thread;
