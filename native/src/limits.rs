@@ -197,6 +197,8 @@ pub const COPY_STUCK_AFTER: Duration = Duration::from_secs(5);
 pub const DISK_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval for clearing obsolete dirty bits in the bitmap files.
 pub const BITMAP_CLEAN_INTERVAL: Duration = Duration::from_secs(30);
+/// Interval at which a secondary makes an NFS server recall the delegations on the shared disks.
+pub const DELEGATION_RECALL_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum unsent disk data while guest RAM is being sent. The remainder is sent with the guest paused.
 pub const COPY_REST_BYTES: u64 = 64 << 20;
 /// Maximum number of options in an NBD handshake. QEMU needs four.

@@ -110,6 +110,7 @@ impl Disks {
     /// If the thread cannot be spawned.
     pub fn new(stores: Vec<Store>, bound_bytes: usize, wake: Wake) -> io::Result<Self> {
         let shared = Arc::new(Shared::new(stores, bound_bytes, wake));
+        super::delegation::start_recalls(&shared)?;
         let theirs = Arc::clone(&shared);
         let writeback_thread = thread::Builder::new().name("disk-writes".to_owned());
         let writeback_thread = writeback_thread.spawn(move || writeback_thread::run(&theirs))?;

@@ -3,6 +3,7 @@
 mod access;
 mod backend;
 mod changes;
+mod delegation;
 mod disks;
 mod frontend;
 mod journal;
