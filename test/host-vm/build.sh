@@ -14,6 +14,7 @@ root=$output/root
 say() { echo "host VM: $*" >&2; }
 
 packages=qemu-system-x86,qemu-utils,seabios,ovmf,ovmf-ia32,iproute2,procps,kmod,strace,busybox-static,nftables,openvswitch-switch
+packages+=,nfs-kernel-server
 declare -A suites=([debian-13]=trixie [debian-12]=bookworm)
 
 mkdir -p "$output"

@@ -182,6 +182,13 @@ export const LONG_SUITES: readonly Suite[] = [
     qemu: modules('disks', 'disk_errors', 'disk_server', 'journal', 'sparse_disks', 'storage_backends'),
   },
   {
+    name: 'nfs',
+    description: "Shared disks on the kernel's NFS client and server, versions 3 and 4.2, in the host VM",
+    packages: [],
+    qemu: modules('nfs'),
+    kvm: { kernel: 'debian-13' },
+  },
+  {
     name: 'compare',
     description: 'Compare mode on QEMU and under Pacemaker: matches, fallbacks, promotion of the follower',
     packages: [...CLUSTER, 'qemu-utils'],

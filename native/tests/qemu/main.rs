@@ -41,6 +41,7 @@ mod link;
 mod media;
 mod modes;
 mod networks;
+mod nfs;
 mod nvram;
 mod output_commit;
 mod power_off;

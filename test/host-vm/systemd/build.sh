@@ -25,6 +25,8 @@ if [ "$(cat "$output/contents" 2>/dev/null)" != "$contents" ]; then
 	echo "$contents" >"$output/contents"
 fi
 
+# Only the suite nfs needs these services, and they would slow the boot.
+rm -f "$root"/etc/systemd/system/*.wants/{nfs-*,rpcbind.*}
 cp -a "$base/debian-13" "$output"
 install -m 755 "$here/init" "$root/init"
 install -m 644 "$here/kemari-job.service" "$root/etc/systemd/system"

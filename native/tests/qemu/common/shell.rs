@@ -1,6 +1,7 @@
-//! Runs commands in a test guest that was booted with `kemari.shell=1`.
+//! Runs shell commands on the host, or in a test guest that was booted with `kemari.shell=1`.
 
 use std::io::{Read, Write};
+use std::process::Command;
 
 use serde_json::{Value, json};
 
@@ -20,4 +21,12 @@ pub fn run(command: &str) -> String {
     let mut output = String::new();
     stream.read_to_string(&mut output).expect("command output");
     output.trim().to_owned()
+}
+
+/// Runs a shell script in the namespaces of this thread, asserts its success and returns its output.
+pub fn on_host(script: &str) -> String {
+    let output = (Command::new("sh").args(["-exc", script]).output()).expect("sh");
+    let trace = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{trace}");
+    String::from_utf8_lossy(&output.stdout).into_owned()
 }

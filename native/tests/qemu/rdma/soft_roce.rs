@@ -7,13 +7,12 @@
 //! Soft-RoCE in Linux 6.12 works only in the initial network namespace, so both ends are there. A routing rule sends
 //! their packets over the veth pair, although both addresses are local.
 
-use std::process::Command;
-
 use netlink_sys::Socket;
 use netlink_sys::protocols::NETLINK_GENERIC;
 use rustix::thread::UnshareFlags;
 use serde_json::Value;
 
+use crate::common::shell::on_host;
 use crate::common::{Lab, OnDrop, in_lab_with, kvm, skip};
 
 const SET_UP: &str = r#"
@@ -69,11 +68,11 @@ pub fn in_roce_lab(test: impl FnOnce(&Lab) + Send) {
         return skip("this test needs the host VM's kernel; run `npm run test:long -- rdma`");
     }
     in_lab_with(UnshareFlags::NEWNS, |lab| {
-        shell(SET_UP);
+        on_host(SET_UP);
         let _tear_down = OnDrop(|| {
             // This fails if the test has added no ID.
             configure_smc(SMC_NETLINK_REMOVE_UEID);
-            shell(TEAR_DOWN);
+            on_host(TEAR_DOWN);
         });
         test(lab);
     });
@@ -86,34 +85,27 @@ pub fn add_enterprise_id() {
 
 /// Drops all packets silently.
 pub fn cut() {
-    shell("nft add rule sync cut ip daddr 10.77.2.0/24 drop");
+    on_host("nft add rule sync cut ip daddr 10.77.2.0/24 drop");
 }
 
 /// Drops RoCE packets, and lets TCP pass.
 pub fn block_roce() {
-    shell("nft add rule sync cut udp dport 4791 drop");
+    on_host("nft add rule sync cut udp dport 4791 drop");
 }
 
 /// Undoes [`cut`] and [`block_roce`].
 pub fn heal() {
-    shell("nft flush chain sync cut");
+    on_host("nft flush chain sync cut");
 }
 
 /// The bytes that have crossed the network as RoCE, and as TCP.
 pub fn carried_bytes() -> [u64; 2] {
-    let list: Value = serde_json::from_str(&shell("nft --json list counters")).expect("JSON");
+    let list: Value = serde_json::from_str(&on_host("nft --json list counters")).expect("JSON");
     let items = list["nftables"].as_array().expect("a list");
     ["over_roce", "over_tcp"].map(|name| {
         let item = items.iter().find(|item| item["counter"]["name"] == name);
         (item.and_then(|item| item["counter"]["bytes"].as_u64())).expect("a counter")
     })
-}
-
-fn shell(script: &str) -> String {
-    let output = (Command::new("sh").args(["-exc", script]).output()).expect("sh");
-    let trace = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{trace}");
-    String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
 /// Returns 0, or the negated error number.
