@@ -5,7 +5,7 @@ import { assertConnectionIntact, type Answers } from '../lab/traffic/answers.js'
 import type { ProtectedGuest } from '../scenarios/protected-guest.js';
 import { SplitBrainDetector } from '../scenarios/split-brain-detector.js';
 import type { Fault, FaultContext } from './fault.js';
-import { fencingFinished } from './pending-fencing.js';
+import { settledAfterFencing } from './pending-fencing.js';
 
 export interface Outcome {
   readonly fault: string;
@@ -103,8 +103,7 @@ async function injectAndVerify(
   await fault.end?.(context);
   if (!fault.mayReboot) await traffic.answered(pace.replies, TIMEOUT_MS);
   await checks.recovering?.();
-  if (!is_planned) await fencingFinished(lab, TIMEOUT_MS);
-  await (is_planned ? lab.idle(lab.nodes[0] ?? '') : lab.settled(TIMEOUT_MS));
+  await (is_planned ? lab.idle(lab.nodes[0] ?? '') : settledAfterFencing(lab, TIMEOUT_MS));
   const now = await checks.recovered();
   const protected_after_ms = Date.now() - began_ms;
   if (fault.mayReboot) await Traffic.guestIsUp(lab, guest.address);

@@ -35,6 +35,18 @@ export async function fencingFinished(lab: Lab, timeout_ms: number): Promise<voi
   await onEveryNode('Pacemaker to run', (node) => lab.status(node));
 }
 
+/** Waits until the cluster has settled. The DC may request the fencing only after a short partition has healed. */
+export async function settledAfterFencing(lab: Lab, timeout_ms: number): Promise<void> {
+  const cuts = async () => {
+    await fencingFinished(lab, timeout_ms);
+    return (await lab.events()).filter(({ event }) => event === 'off').length;
+  };
+  const before = await cuts();
+  const settled = lab.settled(timeout_ms);
+  await settled.catch(() => undefined);
+  await ((await cuts()) > before ? lab.settled(timeout_ms) : settled);
+}
+
 /** Ignores the requests of other nodes, because a request stays pending if its origin fails. */
 export async function countRequests(lab: Lab, node: string, status: 'pending' | 'failed'): Promise<number> {
   const history = parseXml(await lab.node(node).run(HISTORY, { timeout_ms: 10_000 }));
