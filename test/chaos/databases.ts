@@ -44,7 +44,7 @@ async function checkImage(path: string): Promise<string> {
 }
 
 /**
- * Checks that the idle guest's disk is identical on both hosts, then shuts it down and runs `qemu-img check` and fsck.
+ * Checks that the idle guest's replicated disk is identical on both hosts. Then shuts the guest down and runs `qemu-img check` and fsck.
  * @returns the result of `qemu-img check`
  */
 export async function shutDownAndCheckDisk(guest: ProtectedGuest, disk_mode: DiskMode): Promise<string> {
@@ -52,7 +52,7 @@ export async function shutDownAndCheckDisk(guest: ProtectedGuest, disk_mode: Dis
   const image = DATABASES[disk_mode];
   const node = await guest.primary();
   await ask(lab, SHELL_PORT, 'sync; echo done');
-  await waitForEqualCopies(lab, image);
+  if (disk_mode === 'replicated') await waitForEqualCopies(lab, image);
   await lab.node(node).run(['pcs', 'resource', 'disable', `${resource}-clone`]);
   await lab.settled(WAIT.timeout_ms);
   const raw = join(lab.run, 'disk.raw');
