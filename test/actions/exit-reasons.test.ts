@@ -58,7 +58,7 @@ const stateError = (content: object) => async () => {
 };
 
 test.each<[cause: string, remedy: string, produce: () => unknown]>([
-  ['unsupported version 3', 'install the newer kemari on this node again', stateError({ version: 3 })],
+  ['unsupported version 4', 'install the newer kemari on this node again', stateError({ version: 4 })],
   ['is damaged', 'see "Damaged state.json" in docs/troubleshooting.md', stateError({ version: 2 })],
   [
     'belongs to VM',

@@ -25,6 +25,7 @@ test('missing and empty parameters use their defaults', () => {
     epoch_age: 100_000,
     has_epoch_age: false,
     epoch_mib: 16,
+    failover_journal_mib: 0,
     hold_mib: 4,
     ack_timeout: 3_000_000,
     freeze_timeout: 60_000_000,

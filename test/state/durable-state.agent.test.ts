@@ -66,7 +66,7 @@ test.each([
 test('a newer state version is rejected with a remedy', async () => {
   const paths = await emptyFolder();
   await mkdir(paths.state_dir);
-  await writeFile(paths.state, JSON.stringify({ version: 3, words: [] }));
+  await writeFile(paths.state, JSON.stringify({ version: 4, words: [] }));
   await expect(new DurableStore(paths).load()).rejects.toThrow('install the newer kemari');
 });
 

@@ -103,6 +103,7 @@ export class FakeNode {
     const disk = {
       open: () => Promise.resolve({ ...initialState(UUID), generation: 1, owner: 'n2', sync: 'outdated' }),
       write: (next: DurableState) => Promise.resolve(next),
+      withoutMergedJournal: (state: DurableState) => Promise.resolve(state),
     } as unknown as DurableStore;
     const done = () => Promise.resolve();
     const session = {

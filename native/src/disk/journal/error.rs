@@ -38,7 +38,7 @@ pub enum JournalError {
     },
     /// Something has changed an image since the journal was created.
     #[error(
-        "{store} was modified after the failover, so {path} may not fit it: see the failover journal in docs/witness.md"
+        "{store} was modified after the failover, so its journal may not fit it: see the manual on the failover journal, or delete {path} to boot without its writes"
     )]
     DiskModified {
         /// The backend name.

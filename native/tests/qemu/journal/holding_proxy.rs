@@ -20,8 +20,8 @@ impl HoldingProxy {
     /// Holds the first request that contains `marker`. Other connections continue.
     pub fn start(address: &str, server: &'static str, marker: String) -> Self {
         let listener = TcpListener::bind(address).expect("listen");
-        let ((reports, held), (released, releases)) = (channel(), channel());
-        let gate = Gate::new(Mutex::new(Some((reports, releases))));
+        let ((reports, held), (released, gate_opens)) = (channel(), channel());
+        let gate = Gate::new(Mutex::new(Some((reports, gate_opens))));
         thread::spawn(move || {
             for client in listener.incoming().flatten() {
                 let server = TcpStream::connect(server).expect("connect to the server");
@@ -57,9 +57,9 @@ fn forward(
         let request = &buffer[..bytes];
         let is_marked = request.windows(marker.len()).any(|part| part == marker);
         let passage = gate.lock().expect("no panic").take_if(|_| is_marked);
-        if let Some((reports, releases)) = passage {
+        if let Some((reports, gate_opens)) = passage {
             let _ = reports.send(());
-            let _ = releases.recv();
+            let _ = gate_opens.recv();
         }
         server.write_all(request)?;
     }
