@@ -1,10 +1,17 @@
 // DISK.lineage: which disk held the guest's data when this node last had the guest or its replica. A generation does not
 // show that the operator has since put a stale copy or another image in its place.
-import { readFile } from 'node:fs/promises';
+import { readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { writeDurably } from '../common/durable-file.js';
 import { isStoreName } from '../common/store-summary.js';
 import type { ResourcePaths } from '../common/paths.js';
 import { BITMAP_SUFFIX, disksWithFile, lineageOf, lineagePath } from './bitmap-file.js';
+import { DurableStore } from './durable-state.js';
+
+/** The generation of the records. It has its own file, because release 0.4.0 compares the whole of DISK.lineage. */
+function generationPath({ state_dir }: ResourcePaths): string {
+  return join(state_dir, 'lineage-generation');
+}
 
 /** The recorded and the present lineage of each replicated disk. Device stores have their own rules. */
 async function readLineages(paths: ResourcePaths) {
@@ -18,11 +25,26 @@ async function readLineages(paths: ResourcePaths) {
   );
 }
 
-/** Records that the present disks hold the guest's data. */
-export async function recordLineages(paths: ResourcePaths): Promise<void> {
+/** Records that the present disks hold the guest's data of `generation`. */
+export async function recordLineages(paths: ResourcePaths, generation: number): Promise<void> {
   for (const { disk, recorded, present } of await readLineages(paths))
     if (present !== undefined && present !== recorded)
       await writeDurably(lineagePath(paths, disk), present, 0o600);
+  const path = generationPath(paths);
+  // The directory may be full. Records without a generation never expire, which is safe.
+  await writeDurably(path, String(generation), 0o600).catch(() => rm(path, { force: true }));
+}
+
+/**
+ * Renews the records if a release that does not maintain them has had the guest since. Call this before the engine starts.
+ * The bitmaps then still describe the disks of that release, so the engine reveals a later replacement.
+ */
+export async function renewStaleLineages(paths: ResourcePaths): Promise<void> {
+  const recorded = await readFile(generationPath(paths), 'utf8').catch(() => '');
+  if (!/^\d+$/.test(recorded)) return;
+  // The supervisor reports an unusable state.json.
+  const durable = await new DurableStore(paths).load().catch(() => undefined);
+  if (durable && durable.generation > Number(recorded)) await recordLineages(paths, durable.generation);
 }
 
 /** Names a disk that differs from the record. The engine must have started. Never throws. */

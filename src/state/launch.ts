@@ -7,6 +7,7 @@ import { AgentError, messageOf, quote, systemCodeOf } from '../common/error.js';
 import type { ResourcePaths } from '../common/paths.js';
 import { storeSummary } from '../common/store-summary.js';
 import { LINEAGE_SUFFIX } from './bitmap-file.js';
+import { renewStaleLineages } from './disk-lineage.js';
 import { requireNoRestore } from './restore-marker.js';
 
 /** This node's copy of a replicated device store at start, and the generation in state.json at that time. */
@@ -54,6 +55,7 @@ export async function createRunDir(paths: ResourcePaths, launch: Launch, spec: E
     });
     await writeFile(join(temporary, basename(paths.launch)), `${JSON.stringify(launch)}\n`, { mode: 0o600 });
     await removeStaleBitmaps(paths, spec);
+    await renewStaleLineages(paths);
     await rename(temporary, paths.run_dir);
   } catch (error) {
     await rm(temporary, { recursive: true, force: true });

@@ -1,10 +1,12 @@
-import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { pathsOf } from '../../src/common/paths.js';
 import { bitmapPath, markInvalidated, markRestored } from '../../src/state/bitmap-file.js';
-import { findReplacedDisk, recordLineages } from '../../src/state/disk-lineage.js';
+import { findReplacedDisk, recordLineages, renewStaleLineages } from '../../src/state/disk-lineage.js';
+import { initialState } from '../../src/state/durable-state.js';
+import { releasedPath } from '../fixtures/released.js';
 
 /** The offsets of the two halves of the replica ID. */
 const [LINEAGE, RENEWED] = [16, 24];
@@ -18,8 +20,18 @@ async function recordedNode() {
   const change = (disk: string, at: number) =>
     writeFile(bitmapPath(paths, disk), Buffer.from(bitmap).fill(0, at, at + 8));
   for (const disk of ['vda', 'nvram']) await writeFile(bitmapPath(paths, disk), bitmap);
-  await recordLineages(paths);
-  return { paths, change };
+  await recordLineages(paths, 5);
+  const start = async (generation: number) => {
+    const state = {
+      ...initialState('6f1c1d2e-3a4b-4c5d-8e6f-7a8b9c0d1e2f'),
+      generation,
+      owner: 'n1',
+      sync: 'clean',
+    };
+    await writeFile(paths.state, JSON.stringify(state));
+    await renewStaleLineages(paths);
+  };
+  return { paths, change, start };
 }
 
 test('only a recorded guest disk with another lineage counts as replaced', async () => {
@@ -28,7 +40,7 @@ test('only a recorded guest disk with another lineage counts as replaced', async
   expect(await findReplacedDisk(paths)).toBeUndefined();
   await change('vda', LINEAGE);
   expect(await findReplacedDisk(paths)).toBe('vda');
-  await recordLineages(paths);
+  await recordLineages(paths, 5);
   expect(await findReplacedDisk(paths)).toBeUndefined();
 });
 
@@ -37,4 +49,35 @@ test.for([markInvalidated, markRestored])('the operator has chosen the contents:
   await mark(paths, 'vda', '');
   await change('vda', LINEAGE);
   expect(await findReplacedDisk(paths)).toBeUndefined();
+});
+
+test('a replaced disk stays barred through restarts, until an earlier release has run the guest on it', async () => {
+  const { paths, change, start } = await recordedNode();
+  await change('vda', LINEAGE);
+  await start(5);
+  expect(await findReplacedDisk(paths)).toBe('vda');
+  await start(6);
+  expect(await findReplacedDisk(paths)).toBeUndefined();
+});
+
+test.for([true, false])(
+  'a disk that is replaced after an earlier release has stopped stays barred (writable: %s)',
+  async (is_writable) => {
+    const { paths, change, start } = await recordedNode();
+    if (!is_writable) await mkdir(join(paths.state_dir, 'lineage-generation.new'));
+    await start(6);
+    await change('vda', LINEAGE);
+    await start(6);
+    expect(await findReplacedDisk(paths)).toBe('vda');
+  },
+);
+
+test('the record of release 0.4.0 matches its bitmap, and reveals a replaced disk', async () => {
+  const { paths, change, start } = await recordedNode();
+  await rm(paths.state_dir, { recursive: true });
+  await cp(join(releasedPath('0.4.0'), 'n1'), paths.state_dir, { recursive: true });
+  expect(await findReplacedDisk(paths)).toBeUndefined();
+  await change('vda', LINEAGE);
+  await start(6);
+  expect(await findReplacedDisk(paths)).toBe('vda');
 });

@@ -48,7 +48,7 @@ export class BootWatch {
   #inconsistent: ReadonlySet<string> = new Set();
   #accepted: GenerationRange | undefined;
   #obstacles: Pick<BootEvidence, 'replaced_disk' | 'awaited_vm'> = {};
-  #areLineagesRecorded = false;
+  #lineageGeneration: number | undefined;
   #isCompared = false;
   #hasPermitted = false;
   #advice: { readonly text: string | null; readonly since: number } = { text: null, since: 0 };
@@ -139,11 +139,11 @@ export class BootWatch {
   }
 
   /** The disks are the guest's while it runs here, and while its replica is complete. */
-  async #recordLineages({ state }: EngineStatus): Promise<void> {
+  async #recordLineages({ state }: EngineStatus, { generation }: DurableState): Promise<void> {
     const { launch, paths } = this.#parts;
     const isCurrent = launch.copies !== 'none' && (runsGuest(state) || state === 'in-sync');
-    if (isCurrent && !this.#areLineagesRecorded) await recordLineages(paths);
-    this.#areLineagesRecorded = isCurrent;
+    if (isCurrent && generation !== this.#lineageGeneration) await recordLineages(paths, generation);
+    this.#lineageGeneration = isCurrent ? generation : undefined;
   }
 
   /** Waits for the attribute, because the peers take a node state without a candidate as a node without data. */
@@ -180,7 +180,7 @@ export class BootWatch {
       const missing_address = isEmpty ? await this.#missingAddress() : undefined;
       this.#advise(isEmpty ? advise({ ...evidence, ...this.#obstacles, missing_address }) : undefined);
       await this.#accept(session, rejoin.accepted);
-      await this.#recordLineages(engine);
+      await this.#recordLineages(engine, durable);
     } catch (error) {
       if (error !== stateStore.failure) log.warn(messageOf(error));
     }
