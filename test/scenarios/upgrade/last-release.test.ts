@@ -1,24 +1,41 @@
-// The upgrade from the last release, of a VM that was created with the README's command. The gate runs this test.
+// The upgrade from the last release, of a VM that the README's commands have created and tuned. The gate runs this test.
 import { expect, test } from 'vitest';
 import { createCommand } from '../../lab/kemari/resource.js';
-import { RESOURCE } from '../protected-guest.js';
+import { setUpWitnesses } from '../../lab/kemari/witness.js';
+import { startPcsd } from '../../lab/pcsd.js';
+import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 import { cutPower, underLoad, upgradeNode } from './procedure.js';
-import { install, startPrevious } from './releases.js';
+import { engineRelease, install, startPrevious } from './releases.js';
 
-test('a rolling upgrade from 0.4.0, with a power cut in each direction while the releases are mixed', async (context) => {
-  const command = createCommand(RESOURCE, { disk_mode: 'replicated' });
-  const guest = await startPrevious(context, '0.4.0', undefined, command);
+test('a rolling upgrade of a tuned pair from 0.4.0, with a power cut in each direction while the releases are mixed', async (context) => {
+  const guest = await startPrevious(
+    context,
+    '0.4.0',
+    () => ProtectedGuest.hosts({ default_timers: true, qdevice: true, fence_duration_s: 10 }),
+    createCommand(RESOURCE, { disk_mode: 'replicated' }),
+  );
+  const { lab } = guest;
+  const tune = (node: string) => lab.node(node).run(['kemari', 'tune', '--apply'], { timeout_ms: 120_000 });
+  await setUpWitnesses(lab);
+  await startPcsd(lab);
   await underLoad(guest, async (settle) => {
-    const older = await guest.primary();
-    const newer = guest.other(older);
+    await tune('n1');
+    const { primary: older, secondary: newer } = await guest.armed();
     await upgradeNode(guest, newer, (node) => install(guest, node));
     await settle();
-    for (const survivor of [newer, older]) {
+    await tune(newer);
+    for (const [survivor, release] of [
+      [newer, 'current'],
+      [older, '0.4.0'],
+    ] as const) {
+      await guest.armed();
       await cutPower(guest);
       expect(await settle()).toBe(survivor);
+      expect(await engineRelease(guest, survivor)).toBe(release);
     }
     await upgradeNode(guest, older, (node) => install(guest, node));
-    expect(await settle()).toBe(newer);
+    await settle();
+    expect(await guest.armed()).toMatchObject({ primary: newer });
   });
   expect(await guest.coldBoots()).toBe(1);
 });
