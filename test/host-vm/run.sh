@@ -13,14 +13,15 @@ project=$(readlink -f "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/../..")
 usage() {
 	cat >&2 <<-END
 		usage: run.sh [OPTION...] [--] COMMAND [ARGUMENT...]
-		  --kernel NAME    debian-13 (Linux 6.12, default), debian-12 (Linux 6.1) or xen (Xen 4.20 with Linux 6.12)
+		  --kernel NAME    debian-13 (Linux 6.12, default), debian-12 (Linux 6.1) or xen (Xen 4.20 with Linux 6.12);
+		                   cluster boots Linux 6.12 with KVM from Xen's image, which has Pacemaker
 		  --memory MIB     default 3072; under Xen, 1024 of them are for guests
 		  --cpus N         default 1; all of them share one core of this machine
 		  --cpu MODEL      QEMU's -cpu option; it must include SVM
 		  --append WORDS   additional kernel parameters
 		  --prepare LINE   runs this shell command first, at the top of the checkout
 		  --share FOLDER   mounts another folder at the same path; repeatable
-		  --slowdown N     makes the VM's clocks run N times more slowly; only with Xen
+		  --slowdown N     makes the VM's clocks run N times more slowly
 		  --timeout S      default 3600
 		KEMARI_HOST_VM names the image folder for KVM (default: cache/host-vm). Exit code 125 means that the VM itself failed.
 	END
@@ -53,10 +54,14 @@ while [[ ${1:-} == --?* ]]; do
 done
 [ "${1:-}" != -- ] || shift
 (($#)) || usage
-[[ $slowdown = 1 || $kernel = xen ]] || usage
-[ "$kernel" != xen ] || image=$project/cache/host-vm-xen builder=test/host-vm/xen/build.sh
+files=$image/$kernel
+case $kernel in xen | cluster)
+	image=$project/cache/host-vm-xen builder=test/host-vm/xen/build.sh
+	files=$image/xen
+	;;
+esac
 [ -s "$image/key" ] || fail "no image in $image; build it with: bash $builder"
-[ -s "$image/$kernel/vmlinuz" ] || fail "no kernel \"$kernel\" in $image; use debian-13, debian-12 or xen"
+[ -s "$files/vmlinuz" ] || fail "no kernel \"$kernel\" in $image; use debian-13, debian-12, xen or cluster"
 
 job=$(mktemp -d -t kemari-host-vm.XXXXXX)
 trap 'jobs -pr | xargs -r kill 2>/dev/null; rm -rf "$job"' EXIT
@@ -67,6 +72,7 @@ printf '%s\0' "${shares[@]}" >"$job/shares"
 	# The engine opens disks with O_DIRECT, which tmpfs supports only since Linux 6.6.
 	[ "$kernel" != debian-12 ] || echo 'export TMPDIR=/var/tmp'
 	[ "$kernel" != xen ] || printf 'bash %q || exit 125\n' "$project/test/host-vm/xen/start.sh"
+	[ "$kernel" != cluster ] || echo 'modprobe --ignore-install kvm_amd || exit 125'
 	[ -z "$prepare" ] || printf '(cd %q && bash -ec %q) || exit 125\n' "$project" "$prepare"
 	printf 'cd %q 2>/dev/null || cd %q\n' "$(pwd -P)" "$project"
 	printf '%q ' exec "$@"
@@ -85,7 +91,6 @@ done
 # Linux on x86 reports twice the TSC frequency in MHz as BogoMIPS.
 tsc_khz=$(awk '$1 == "bogomips" { printf "%d", $3 * 500; exit }' /proc/cpuinfo)
 parameters="quiet panic=-1 mitigations=off no_timer_check cryptomgr.notests root_init=/init $append"
-files=$image/$kernel
 if [ "$kernel" = xen ]; then
 	# Xen panics in the emulator's MWAIT.
 	cpu+=,-monitor
@@ -97,7 +102,7 @@ if [ "$kernel" = xen ]; then
 		-initrd "${files//,/,,}/vmlinux console=hvc0 ${parameters//,/,,},${files//,/,,}/initrd"
 	)
 else
-	boot=(-kernel "$files/vmlinuz" -initrd "$files/initrd" -append "console=ttyS0 tsc=reliable tsc_early_khz=$tsc_khz $parameters")
+	boot=(-kernel "$files/vmlinuz" -initrd "$files/initrd" -append "console=ttyS0 tsc=reliable tsc_early_khz=$((tsc_khz * slowdown)) $parameters")
 fi
 
 preload=()

@@ -8,6 +8,7 @@ import { build } from 'esbuild';
 import { execa } from 'execa';
 import { parseXml } from '../../src/common/xml.js';
 import { readClusterStatus, type ClusterStatus } from '../../src/pacemaker/cluster-status.js';
+import { isInHostVm } from '../host-vm/host-vm.js';
 import { corosyncConf } from './corosync-conf.js';
 import { Hub } from './hub.js';
 import { Inventory } from './inventory.js';
@@ -196,7 +197,7 @@ export class Lab {
         return status.quorate && this.nodes.every((name) => online.includes(name));
       },
       // In the emulated dom0, frequent polling would take most of the CPU.
-      { timeout_ms, interval_ms: this.settings.xen ? 2000 : 100 },
+      { timeout_ms, interval_ms: isInHostVm() ? 2000 : 100 },
     );
   }
 

@@ -107,7 +107,7 @@ export const DEFAULT_SUITE: Suite = {
 export const CORE_SUITE: Suite = {
   name: 'core',
   description: 'Process crashes, the invariants that npm test leaves out, the packages and the upgrade',
-  packages: [...CLUSTER, 'dpkg-dev', 'rpm', 'lintian', 'rpmlint'],
+  packages: [...CLUSTER, ...QUORUM_DEVICE, 'dpkg-dev', 'rpm', 'lintian', 'rpmlint'],
   images: ['previous-release'],
   qemu: [],
   vitest: [],
@@ -232,6 +232,14 @@ export const LONG_SUITES: readonly Suite[] = [
     qemu: [],
     repeats: ['kvm_', ...modules('kvm')],
     kvm: { kernel: 'debian-12', tracker: 'kvm-log' },
+  },
+  {
+    name: 'kvm-cluster',
+    description: 'A failover under Pacemaker with tracker=kvm-log, in the host VM',
+    packages: ['debootstrap', 'e2fsprogs', 'xz-utils'],
+    images: ['host-vm-xen'],
+    memory_mib: 4600,
+    vitest: [scenarios('kvm-cluster')],
   },
   {
     name: 'linux-6.1',

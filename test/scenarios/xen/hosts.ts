@@ -6,13 +6,12 @@ import { makeSyncKey } from '../../../src/config/sync-key.js';
 import { guestCmdline } from '../../host-vm/xen/xen.js';
 import { domainPath } from '../../lab/kemari/domain.js';
 import { SYNC_KEY } from '../../lab/kemari/install.js';
-import type { Lab } from '../../lab/lab.js';
 import { GUEST_ADDRESS, guestEthernetAddress } from '../../lab/networks.js';
 import { PROJECT } from '../../lab/project.js';
+import { DISK } from '../host-vm-cluster.js';
 import { RESOURCE } from '../protected-guest.js';
 
 const IMAGES = '/var/lib/images';
-const DISK = `${IMAGES}/vm1.img`;
 
 const domainXml = (cmdline: string) => `<domain type='xen'>
   <name>${RESOURCE}</name>
@@ -55,9 +54,4 @@ export async function installInDom0(packages: readonly string[]): Promise<void> 
   await mkdir(IMAGES);
   for (const file of ['vmlinuz', 'initrd.gz'])
     await copyFile(join(PROJECT, 'cache/guest', file), join(IMAGES, file));
-}
-
-/** Creates the disk on each node. An overlay would copy a file of dom0 at the first write, and Kemari refuses a replaced image. */
-export async function createDisks(lab: Lab): Promise<void> {
-  for (const node of lab.nodes) await lab.node(node).run(['truncate', '-s', '16M', DISK]);
 }
