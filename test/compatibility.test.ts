@@ -1,36 +1,78 @@
 // Scripts, configurations and stored files of each release keep working. Other tests cover the JSON output (demo/verify.ts
 // and the suite upgrade), the metrics, the backups, the sync key and the engine's files.
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { DOMParser } from '@xmldom/xmldom';
 import * as v from 'valibot';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import manifest from '../package.json' with { type: 'json' };
-import { commands } from '../src/cli/commands.js';
+import { commands, groups } from '../src/cli/commands.js';
+import { overview } from '../src/cli/help.js';
 import { pathsOf, type ResourcePaths } from '../src/common/paths.js';
+import { readDomain } from '../src/domain/read-domain.js';
+import { engineStatus } from '../src/engine/messages.js';
 import { exitCodeOf } from '../src/pacemaker/exit-codes.js';
 import { constraintId } from '../src/pacemaker/fencing-constraint.js';
 import { metadataXml } from '../src/pacemaker/metadata.js';
 import { SYNC_ADDRESS_ATTRIBUTE } from '../src/pacemaker/sync-address.js';
 import { PORT_RESERVATION } from '../src/pacemaker/sync-ports.js';
+import { readPasses } from '../src/selftest/record.js';
+import { readArming } from '../src/state/arming-record.js';
 import { readChangedMedia } from '../src/state/changed-media.js';
 import { DurableStore } from '../src/state/durable-state.js';
 import { readForcedBoot } from '../src/state/forced-boot.js';
 import { readSettingsRecord } from '../src/state/settings-record.js';
 import { attributeName, NODE_ATTRIBUTES, type AttributeKey } from '../src/common/node-attributes.js';
+import { readWitnessKey } from '../src/witness/key.js';
 import { RELEASES, lostFields, released, releasedPath } from './fixtures/released.js';
 
 const readState = (paths: ResourcePaths) => new DurableStore(paths).load();
+const readSettings = ({ state_dir }: ResourcePaths) => readSettingsRecord(state_dir);
 
 test.for([
   ['0.1.0', 'n1', 'state.json', readState],
   ['0.1.0', 'n2', 'state.json', readState],
   ['0.3.0', 'n1', 'state.json', readState],
   ['0.3.0', 'n2', 'state.json', readState],
-  ['0.3.0', 'n2', 'settings.json', ({ state_dir }: ResourcePaths) => readSettingsRecord(state_dir)],
+  ['0.3.0', 'n1', 'settings.json', readSettings],
+  ['0.3.0', 'n2', 'settings.json', readSettings],
   ['0.3.0', 'n2', 'media.json', readChangedMedia],
   ['0.3.0', 'n2', 'forced-boot.json', readForcedBoot],
+  ['0.4.0', 'n1', 'state.json', readState],
+  ['0.4.0', 'n2', 'state.json', readState],
+  ['0.4.0', 'n1', 'settings.json', readSettings],
+  ['0.4.0', 'n2', 'settings.json', readSettings],
+  ['0.4.0', 'n2', 'witness.json', ({ state_dir }: ResourcePaths) => readArming(state_dir)],
 ] as const)('release %s: %s/%s loads with all its fields', async ([release, node, file, read]) => {
   const paths = pathsOf(node, { KEMARI_STATE_DIR: releasedPath(release) });
   expect(await read(paths)).toEqual(JSON.parse(released(release, `${node}/${file}`)));
+});
+
+test('release 0.4.0: .selftest.json loads with all its fields', async () => {
+  const passes = await readPasses({ KEMARI_STATE_DIR: releasedPath('0.4.0') });
+  expect(passes).toEqual(JSON.parse(released('0.4.0', '.selftest.json')));
+});
+
+test('release 0.4.0: witness.key loads and keeps its ID', async () => {
+  const folder = await mkdtemp(join(tmpdir(), 'kemari-released-'));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  // A key file must be private, and Git does not store that mode.
+  const path = join(folder, 'witness.key');
+  await writeFile(path, released('0.4.0', 'witness.key'), { mode: 0o600 });
+  expect((await readWitnessKey(path)).id).toBe('bcb3c9ddb01fa914');
+});
+
+test.for(['0.1.0', '0.3.0', '0.4.0'] as const)('release %s: the domain XML is accepted', (release) => {
+  expect(() => readDomain(released(release, 'vm1.xml'), 'vm1.xml')).not.toThrow();
+});
+
+test.for(['0.3.0', '0.4.0'] as const)('release %s: the help still lists each command', (release) => {
+  const listed = (help: string) =>
+    commands.map(({ name }) => name).filter((name) => help.split(/\s+/).includes(name));
+  const before = listed(released(release, 'help.txt'));
+  expect(before).toContain('status');
+  expect(listed(overview(groups, commands))).toEqual(expect.arrayContaining(before));
 });
 
 const releasedCommands = v.array(
@@ -60,6 +102,13 @@ describe.for(RELEASES)('release %s', (release) => {
   ] as const)('the metadata has every released %s', ([, { before, now }]) => {
     expect(before).not.toEqual([]);
     expect(now).toEqual(expect.arrayContaining(before));
+  });
+
+  test.for(['primary', 'secondary'])('the engine status of a %s loads with all its fields', (role) => {
+    const [{ engine }] = [JSON.parse(released(release, `status-${role}.json`))].flat() as [
+      { engine: unknown },
+    ];
+    expect(lostFields(engine, v.parse(engineStatus, engine))).toEqual([]);
   });
 
   test('no parameter has become required', () => {

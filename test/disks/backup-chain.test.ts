@@ -94,8 +94,8 @@ test('a chain is restored, and only its overlays have the version that release 0
   expect(await readManifest(path('c'))).toMatchObject({ version: 2, base: '../b' });
 });
 
-test('a chain of release 0.3.0 is restored', async () => {
-  await execa('tar', ['-xzf', releasedPath('0.3.0', 'backups.tar.gz'), '-C', root]);
+test.for(['0.3.0', '0.4.0'] as const)('a chain of release %s is restored', async (release) => {
+  await execa('tar', ['-xzf', releasedPath(release, 'backups.tar.gz'), '-C', root]);
   for (const name of ['full', 'incremental'])
     expect(await readManifest(path(name))).toEqual(
       JSON.parse(await readFile(path(`${name}/backup.json`), 'utf8')),

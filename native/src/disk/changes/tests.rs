@@ -131,13 +131,27 @@ fn record_survives_a_stop_and_a_boot_that_fails() {
     assert!(is_kept(&boot(&image, 7)));
 }
 
-/// The stamp depends on the original image file, so this test gives the released file the stamp of a new image.
 #[test]
 fn released_record_still_loads() {
-    const FULL: Uuid = Uuid::from_u128(0x4150_7c70_51f0_40d3_833b_12b6_8724_ceb1);
-    const INCREMENTAL: Uuid = Uuid::from_u128(0x342e_efe4_2af6_41c1_8fee_18a3_3ee3_8e19);
-    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../test/fixtures/released/0.3.0");
-    let mut contents = fs::read(released.join("n2/vm1.img.kemari-changes")).expect("read");
+    check_released_record(
+        "0.3.0",
+        3,
+        Uuid::from_u128(0x4150_7c70_51f0_40d3_833b_12b6_8724_ceb1),
+        Uuid::from_u128(0x342e_efe4_2af6_41c1_8fee_18a3_3ee3_8e19),
+    );
+    check_released_record(
+        "0.4.0",
+        2,
+        Uuid::from_u128(0xcdc8_7083_a064_4ab6_9c4d_5ebe_6428_2731),
+        Uuid::from_u128(0x8162_6979_36c0_47bd_85d7_2f69_ba30_2205),
+    );
+}
+
+/// The stamp depends on the original image file, so this function gives the released file the stamp of a new image.
+fn check_released_record(release: &str, saved_generation: u64, full: Uuid, incremental: Uuid) {
+    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../test/fixtures/released");
+    let path = released.join(release).join("n2/vm1.img.kemari-changes");
+    let mut contents = fs::read(path).expect("read");
     let checksum = contents.split_off(contents.len() - 8);
     assert_eq!(checksum, xxh3_64(&contents).to_le_bytes());
 
@@ -150,14 +164,13 @@ fn released_record_still_loads() {
     contents.extend(xxh3_64(&contents).to_le_bytes());
     fs::write(image.with_extension("kemari-changes"), contents).expect("write");
 
-    // Generation 3 has saved the record.
-    let disks = boot(&image, 4);
+    let disks = boot(&image, saved_generation + 1);
     let changed_bytes = |id: Uuid| {
         let changed = disks.with_changes(|record, _| record.since(0, id));
         changed.map(|chunks| chunks.bytes())
     };
-    assert_eq!(changed_bytes(FULL), Some(CHUNK));
-    assert_eq!(changed_bytes(INCREMENTAL), Some(0));
+    assert_eq!(changed_bytes(full), Some(CHUNK), "{release}");
+    assert_eq!(changed_bytes(incremental), Some(0), "{release}");
 }
 
 #[test]

@@ -256,12 +256,22 @@ fn released_bitmaps_still_load() {
     let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../test/fixtures/released");
     let first_id = "6a21f4a0-34c9-422f-9d51-802db7936089";
     let third_id = "a1194a46-852a-8ba2-98e5-6ac50461e868";
-    for (node, id, bytes, parts, dirty_parts) in [
-        ("0.1.0/n1", first_id, 16 << 20, 256, 256),
-        ("0.1.0/n2", first_id, 16 << 20, 256, 0),
-        ("0.3.0/n2", third_id, 1 << 20, 16, 16),
+    let third_tpm_id = "73b8881e-40bd-89c5-bd54-469b6c798108";
+    let fourth_id = "9bdc8890-7703-8e3c-b4ac-9e1de5517901";
+    let fourth_tpm_id = "81ac2403-9f58-8f4b-97e3-674a2627db63";
+    for (path, id, bytes, parts, dirty_parts) in [
+        ("0.1.0/n1/vda.marks", first_id, 16 << 20, 256, 256),
+        ("0.1.0/n2/vda.marks", first_id, 16 << 20, 256, 0),
+        ("0.3.0/n1/vda.marks", third_id, 1 << 20, 16, 16),
+        ("0.3.0/n1/tpm.marks", third_tpm_id, 512 << 10, 8, 8),
+        ("0.3.0/n2/vda.marks", third_id, 1 << 20, 16, 16),
+        ("0.3.0/n2/tpm.marks", third_tpm_id, 512 << 10, 8, 8),
+        ("0.4.0/n1/vda.marks", fourth_id, 1 << 20, 16, 16),
+        ("0.4.0/n1/tpm.marks", fourth_tpm_id, 512 << 10, 8, 8),
+        ("0.4.0/n2/vda.marks", fourth_id, 1 << 20, 16, 0),
+        ("0.4.0/n2/tpm.marks", fourth_tpm_id, 512 << 10, 8, 8),
     ] {
-        let file = fs::read(released.join(node).join("vda.marks")).expect("read the fixture");
+        let file = fs::read(released.join(path)).expect("read the fixture");
         let (page, bits) = file.split_first_chunk().expect("header page");
         let header = decode_header(page).expect("valid header");
         assert_eq!((header.bytes, chunks(header.bytes)), (bytes, parts));
