@@ -7,7 +7,7 @@ import { limits } from '../common/limits.js';
 import type { ResourcePaths } from '../common/paths.js';
 import { identify, type ProcessIdentity } from '../common/process-identity.js';
 import { initialState, sameState, type DurableState, type DurableStore } from './durable-state.js';
-import { durableAfter, isJournalSuperseded } from './durable-transition.js';
+import { durableAfter, durableAtStop, isJournalSuperseded, type EngineView } from './durable-transition.js';
 import type { Launch } from './launch.js';
 import { SerialQueue } from '../common/serial-queue.js';
 import { writeProcessRecord } from './process-record.js';
@@ -136,6 +136,11 @@ export class StateStore {
         return { ...next, journal: next.journal ?? engine.generation - 1 };
       return this.#store.withoutMergedJournal(next);
     });
+  }
+
+  /** Persists the state of an instance that stops. Its journal may have been merged since the last status. */
+  saveAtStop(engine: EngineView | undefined): Promise<DurableState> {
+    return this.#change((known) => this.#store.withoutMergedJournal(durableAtStop(known, engine)));
   }
 
   /** Gives up a failover journal that must never reach the disks. @throws AgentError state-unusable */

@@ -64,3 +64,12 @@ test('the journal of a promotion that was rolled back does not count', async () 
   await start();
   expect(await stored()).toEqual([2, undefined, false]);
 });
+
+test('a stop forgets the journal only if it is merged', async () => {
+  const { store, paths, stored } = await survivor();
+  await store.saveAtStop(undefined);
+  expect(await stored()).toEqual([3, 5, true]);
+  await rm(paths.journal);
+  await store.saveAtStop(undefined);
+  expect(await stored()).toEqual([2, undefined, false]);
+});

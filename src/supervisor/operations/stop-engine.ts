@@ -2,7 +2,6 @@ import type { Logger } from 'pino';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { awaitExit } from '../../common/process-identity.js';
-import { durableAtStop } from '../../state/durable-transition.js';
 import type { EngineSession } from '../process/engine-session.js';
 import type { StateStore } from '../../state/store.js';
 import type { LocalEngine } from '../instance/local-engine.js';
@@ -23,9 +22,8 @@ export async function stopEngine(
     mayStopGracefully = false;
     return local.seen;
   });
-  const { durable } = stateStore;
-  if (durable) {
-    await stateStore.save(durableAtStop(durable, engine)).catch((error: unknown) => {
+  if (stateStore.durable) {
+    await stateStore.saveAtStop(engine).catch((error: unknown) => {
       // A graceful stop sends an outdate notice, which is unsafe unless state.json records it.
       log.error(messageOf(error));
       mayStopGracefully = false;
