@@ -176,6 +176,7 @@ test('the node attributes and the fencing constraint keep their names', () => {
     settings: 'kemari-settings-vm1',
     silent_link: 'kemari-silent-vm1',
     thaw: 'kemari-thaw-vm1',
+    tie_break: 'kemari.tie-break',
     witness: 'kemari-witness-vm1',
     score: 'master-vm1',
   };

@@ -73,6 +73,8 @@ export const NODE_ATTRIBUTES = {
   disk_check: { name: 'kemari-check-RESOURCE', write: 'private', lifetime: 'request', is_restored: false },
   /** Exists while a backup freezes the guest's file systems. */
   thaw: { name: 'kemari-thaw-RESOURCE', write: 'private', lifetime: 'request', is_restored: false },
+  /** All VMs of a node share it, so no supervisor's model decides it alone. See `pacemaker/device-preference.ts`. */
+  tie_break: { name: 'kemari.tie-break', write: 'private', lifetime: 'request', is_restored: true },
 } as const satisfies Record<string, NodeAttribute>;
 
 export type AttributeKey = keyof typeof NODE_ATTRIBUTES;

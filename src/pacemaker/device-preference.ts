@@ -5,6 +5,7 @@ import { existsSync } from 'node:fs';
 import { readdir, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { limits } from '../common/limits.js';
+import { NODE_ATTRIBUTES } from '../common/node-attributes.js';
 import { parseCmap } from './corosync-links.js';
 import { corosyncMap, queryAttributes, tool } from './tools.js';
 
@@ -13,7 +14,7 @@ export const PREFERENCE_KEY = `${HEURISTICS}exec_kemari`;
 const MODE_KEY = `${HEURISTICS}mode`;
 
 /** The private node attribute that tells the other nodes of the heuristic. */
-const ATTRIBUTE = 'kemari.tie-break';
+const ATTRIBUTE = NODE_ATTRIBUTES.tie_break.name;
 
 const markerIn = (run_dir: string): string => join(run_dir, 'prefers-node');
 
@@ -47,9 +48,12 @@ export function wantsPreference(run_dir: string): boolean {
   return existsSync(markerIn(run_dir));
 }
 
-/** A reload of corosync.conf removes the heuristic. @throws AgentError if Corosync does not answer */
-export async function hasPreference(run_dir: string): Promise<boolean> {
-  return wantsPreference(run_dir) && (await hasHeuristic());
+/**
+ * A reload of corosync.conf removes the heuristic, and a restart of Pacemaker removes the attribute.
+ * @throws AgentError if Corosync does not answer
+ */
+export async function hasPreference(run_dir: string, node: string): Promise<boolean> {
+  return wantsPreference(run_dir) && (await hasHeuristic()) && (await preferredNodes()).includes(node);
 }
 
 /** @throws AgentError if Corosync does not answer */

@@ -24,7 +24,7 @@ export class TieBreak {
     this.#node = node;
     this.#preference = new AttributeReconciler(
       {
-        read: async () => ((await hasPreference(run_dir)) ? PREFERRED : undefined),
+        read: async () => ((await hasPreference(run_dir, node)) ? PREFERRED : undefined),
         write: (value) => (value === null ? withdrawPreference(run_dir) : preferNode(run_dir)),
       },
       (message) => {
@@ -49,7 +49,7 @@ export class TieBreak {
     await this.#preference.settle(limits.cluster_tool_ms);
   }
 
-  /** Restores a preference that a reload or a restart of Corosync has removed. Never throws. */
+  /** Restores a preference that a reload or a restart of the cluster has removed. Never throws. */
   async verify(): Promise<void> {
     if (this.isWanted) await this.#preference.verify().catch(() => undefined);
   }

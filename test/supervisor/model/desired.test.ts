@@ -50,7 +50,7 @@ test('a guest that may outlive its engine keeps the role of a primary', () => {
   expect([roleOf(true), roleOf(false)]).toEqual(['3:n2:protected:primary', '3:n2:protected:secondary']);
 });
 
-test('every attribute is derived, except the messages', () => {
+test('every attribute is derived, except the messages and the one that all VMs share', () => {
   const derived = Object.keys(desiredAttributes(model('protected'), null, 1));
   expect(Object.keys(NODE_ATTRIBUTES).filter((key) => !derived.includes(key))).toEqual([
     'endpoint',
@@ -58,6 +58,7 @@ test('every attribute is derived, except the messages', () => {
     'outdated',
     'disk_check',
     'thaw',
+    'tie_break',
   ]);
 });
 

@@ -20,7 +20,10 @@ vi.mock('../../../src/pacemaker/tools.js', () => ({
     Promise.resolve([...corosync.cmap].map(([key, value]) => `${key} (str) = ${value}`).join('\n')),
   queryAttributes: () => Promise.resolve(new Map(corosync.preferred.map((node) => [node, 'true']))),
   tool: (name: string, [option, ...words]: string[]) => {
-    if (name === 'attrd_updater') return Promise.resolve('');
+    if (name === 'attrd_updater') {
+      if (words.includes('-U')) corosync.preferred.push('n1');
+      return Promise.resolve('');
+    }
     if (name === 'corosync-quorumtool') {
       const rows = corosync.quorate.map((id) => `${id} 1 A,V,NMW n${id}`);
       const output = ['Total votes: 2', 'Quorum: 2', ...rows].join('\n');
@@ -101,4 +104,12 @@ test('the preference returns after a reload of Corosync', async () => {
   await tie.verify();
   await tie.winsAgainst(PEER);
   expect(corosync.cmap.has(PREFERENCE_KEY)).toBe(true);
+});
+
+test('the attribute returns after a restart of Pacemaker', async () => {
+  const tie = await supervisorOf('vm1', true);
+  corosync.preferred = [];
+  await tie.verify();
+  await tie.winsAgainst(PEER);
+  expect(corosync.preferred).toEqual(['n1']);
 });
