@@ -9,8 +9,8 @@ import { releasedPath } from '../../fixtures/released.js';
 /** The headers that swtpm puts before the permanent state in its file. */
 const SWTPM_HEADER_BYTES = 16;
 
-test('the newest state in a TPM state file of release 0.3.0 is loaded', async () => {
-  const file = gunzipSync(await readFile(releasedPath('0.3.0', 'n2/state.tpm.gz')));
+test.for(['0.3.0', '0.4.0'] as const)('the newest TPM state of release %s is loaded', async (release) => {
+  const file = gunzipSync(await readFile(releasedPath(release, 'n2/state.tpm.gz')));
   const state = (await convertTpmState(ENGINE, 'export', file)).subarray(SWTPM_HEADER_BYTES);
   // The first slot has the newer state.
   const middle = file.length / 2;
