@@ -204,21 +204,22 @@ fn read_only_disk_survives_failover() {
     });
 }
 
-/// The initial sync takes minutes on this link. Disk writes must complete before it ends.
+/// The initial sync takes about a minute on this link. Disk writes must complete before it ends.
 #[test]
 fn disk_writes_do_not_wait_for_the_initial_sync() {
     in_guest_lab(|lab| {
         let store = store(lab);
         let proxy = Proxy::before(2);
         proxy.rate_limit(1 << 20);
-        let _secondary = Engine::start(&with_disk(spec(lab, 2), &store));
         let mut first = with_disk(behind_proxy(spec(lab, 1), 1), &store);
         first["limits"]["ack_timeout_ms"] = json!(60_000);
         first["tuning"]["compression"] = json!("off");
         let primary = Engine::start(&first);
         primary.promote("cold", 1).expect("cold");
-        primary.wait_state("syncing");
+        // The guest boots first, because a sync skips the RAM that it has not touched.
         let mut verifier = WriteVerifier::open();
+        let _secondary = Engine::start(&with_disk(spec(lab, 2), &store));
+        primary.wait_state("syncing");
         verifier.write(50);
         verifier.check();
         assert_eq!(primary.status()["state"], "syncing");

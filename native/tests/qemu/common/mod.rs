@@ -51,8 +51,8 @@ use rustix::thread::{UnshareFlags, unshare_unsafe};
 pub use skip::skip;
 use tempfile::TempDir;
 
-/// Timeout for every wait. It allows for a heavily loaded host.
-pub const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
+/// Timeout for every wait. It allows for the boot of a protected guest that gets a seventh of a slow core.
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 /// Replaces [`WAIT_TIMEOUT`] in the host VM, where booting a guest takes minutes on a loaded host.
 const HOST_VM_WAIT_TIMEOUT: Duration = Duration::from_secs(600);
 /// The guest's address.
