@@ -1,6 +1,8 @@
 // An earlier release works with the files that the current release has left, and the reverse.
 import { expect, test } from 'vitest';
 import { createCommand } from '../../lab/kemari/resource.js';
+import { Traffic } from '../../lab/traffic/traffic.js';
+import { WriteVerifier } from '../../lab/traffic/write-verifier.js';
 import { RESOURCE } from '../protected-guest.js';
 import { IMAGE, rollingUpgrade, underLoad } from './procedure.js';
 import { downgrade, engineRelease, install, startPrevious } from './releases.js';
@@ -23,22 +25,31 @@ test('the guest boots from a disk that was replaced and used during a downgrade 
   const pcs = (verb: string) =>
     lab.node('n1').run(['pcs', 'resource', verb, `${RESOURCE}-clone`, '--wait'], { timeout_ms: 120_000 });
   const installAll = () => Promise.all(lab.nodes.map((node) => install(guest, node)));
-  await underLoad(guest, () => Promise.resolve());
-  await pcs('disable');
+  const shutDown = async () => {
+    await Traffic.guestIsUp(lab);
+    await pcs('disable');
+  };
+  await shutDown();
   await installAll();
   await pcs('enable');
-  await underLoad(guest, () => Promise.resolve());
-  const primary = await guest.primary();
+  await guest.protected();
+  await Traffic.guestIsUp(lab);
+  const verifier = await WriteVerifier.open(lab);
+  await verifier.waitForEntries(5);
+  await verifier.close();
 
-  await pcs('disable');
+  await shutDown();
+  // The shutdown can include a switchover.
+  const state = await lab.node('n1').run(['cat', `/var/lib/kemari/${RESOURCE}/state.json`]);
+  const { owner } = JSON.parse(state) as { owner: string };
   for (const node of lab.nodes) await downgrade(guest, node, '0.3.0');
-  await lab.node(primary).run(['sh', '-c', 'cp "$0" "$0.new" && mv "$0.new" "$0"', IMAGE]);
+  await lab.node(owner).run(['sh', '-c', 'cp "$0" "$0.new" && mv "$0.new" "$0"', IMAGE]);
   await pcs('enable');
-  await guest.promotedOn(primary);
+  await guest.promotedOn(owner);
 
-  await pcs('disable');
+  await shutDown();
   await installAll();
   await pcs('enable');
-  await guest.promotedOn(primary);
+  await guest.promotedOn(owner);
   expect(await guest.coldBoots()).toBe(4);
 });
