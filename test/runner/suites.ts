@@ -15,6 +15,7 @@ export type Image =
   | 'host-vm'
   | 'host-vm-systemd'
   | 'host-vm-xen'
+  | 'last-release'
   | 'previous-release';
 
 /** A stage that runs as a whole; see stages.ts. */
@@ -108,7 +109,7 @@ export const CORE_SUITE: Suite = {
   name: 'core',
   description: 'Process crashes, the invariants that npm test leaves out, the packages and the upgrade',
   packages: [...CLUSTER, ...QUORUM_DEVICE, 'dpkg-dev', 'rpm', 'lintian', 'rpmlint'],
-  images: ['previous-release'],
+  images: ['last-release'],
   qemu: [],
   vitest: [],
   repeats: [

@@ -1,6 +1,7 @@
 #!/bin/bash
 # Builds each earlier release from git history into cache/previous-release/VERSION. Skips the builds that exist.
 # Without a release's commit, as in a shallow clone, the tests that need it are skipped.
+# usage: build-previous.sh [--last]
 set -euo pipefail
 project=$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/../../..
 
@@ -32,7 +33,8 @@ build() (
 	echo "$key" >key
 )
 
-build 0.1.0 be195c3
-build 0.2.0 67ef428
-build 0.3.0 36a23c8
 build 0.4.0 b29e199c
+[ "${1:-}" != --last ] || exit 0
+build 0.3.0 36a23c8
+build 0.2.0 67ef428
+build 0.1.0 be195c3
