@@ -13,8 +13,14 @@ function generationPath({ state_dir }: ResourcePaths): string {
   return join(state_dir, 'lineage-generation');
 }
 
+interface Lineage {
+  readonly disk: string;
+  readonly recorded: string | undefined;
+  readonly present: string | undefined;
+}
+
 /** The recorded and the present lineage of each replicated disk. Device stores have their own rules. */
-async function readLineages(paths: ResourcePaths) {
+async function readLineages(paths: ResourcePaths): Promise<Lineage[]> {
   const disks = (await disksWithFile(paths, BITMAP_SUFFIX)).filter((disk) => !isStoreName(disk));
   return await Promise.all(
     disks.map(async (disk) => ({
@@ -27,7 +33,15 @@ async function readLineages(paths: ResourcePaths) {
 
 /** Records that the present disks hold the guest's data of `generation`. */
 export async function recordLineages(paths: ResourcePaths, generation: number): Promise<void> {
-  for (const { disk, recorded, present } of await readLineages(paths))
+  await writeRecords(paths, await readLineages(paths), generation);
+}
+
+async function writeRecords(
+  paths: ResourcePaths,
+  disks: readonly Lineage[],
+  generation: number,
+): Promise<void> {
+  for (const { disk, recorded, present } of disks)
     if (present !== undefined && present !== recorded)
       await writeDurably(lineagePath(paths, disk), present, 0o600);
   const path = generationPath(paths);
@@ -44,7 +58,10 @@ export async function renewStaleLineages(paths: ResourcePaths): Promise<void> {
   if (!/^\d+$/.test(recorded)) return;
   // The supervisor reports an unusable state.json.
   const durable = await new DurableStore(paths).load().catch(() => undefined);
-  if (durable && durable.generation > Number(recorded)) await recordLineages(paths, durable.generation);
+  if (!durable || durable.generation <= Number(recorded)) return;
+  // A restore also raises the generation. The records that it has removed must not return.
+  const disks = (await readLineages(paths)).filter((disk) => disk.recorded !== undefined);
+  await writeRecords(paths, disks, durable.generation);
 }
 
 /** Names a disk that differs from the record. The engine must have started. Never throws. */

@@ -45,8 +45,9 @@ test('only a recorded guest disk with another lineage counts as replaced', async
 });
 
 test.for([markInvalidated, markRestored])('the operator has chosen the contents: %o', async (mark) => {
-  const { paths, change } = await recordedNode();
+  const { paths, change, start } = await recordedNode();
   await mark(paths, 'vda', '');
+  await start(6);
   await change('vda', LINEAGE);
   expect(await findReplacedDisk(paths)).toBeUndefined();
 });
