@@ -6,8 +6,8 @@ use std::net::TcpStream;
 use serde_json::{Value, json};
 
 use super::frames::{BROADCAST, Frame, GUEST, PEER, TestPort, announcement, plain, tagged};
-use crate::common::client::connect_at;
-use crate::common::engine::{pc_spec, protected_pair_of, wait_gone};
+use crate::common::client::{Traffic, connect, connect_at};
+use crate::common::engine::{Engine, pc_spec, wait_gone};
 use crate::common::shell::{self, add_to_cmdline};
 use crate::common::sniffer::Sniffer;
 use crate::common::{Lab, eventually};
@@ -125,7 +125,14 @@ pub fn check_failover(lab: &Lab, bridges: [&str; 2], port: &Value, hardware: fn(
             (json!(bridges[usize::from(node) - 1]), port.clone());
         spec
     });
-    let (first, second, mut traffic) = protected_pair_of(specs);
+    // In the host VM, checkpoints would lengthen the boot by minutes.
+    let first = Engine::start(&specs[0]);
+    first.promote("cold", 1).expect("cold");
+    drop(connect(7000));
+    let second = Engine::start(&specs[1]);
+    first.wait_state("protected");
+    let mut traffic = Traffic::start();
+    traffic.wait_progress(50);
     let output = shell::run(
         "busybox ip link add link eth0 name v30 type vlan id 30
          echo 0 >/proc/sys/net/ipv6/conf/v30/accept_dad
