@@ -1,20 +1,36 @@
 // An earlier release works with the files that the current release has left, and the reverse.
 import { expect, test } from 'vitest';
 import { createCommand } from '../../lab/kemari/resource.js';
+import { setUpWitnesses } from '../../lab/kemari/witness.js';
+import { startPcsd } from '../../lab/pcsd.js';
 import { Traffic } from '../../lab/traffic/traffic.js';
 import { WriteVerifier } from '../../lab/traffic/write-verifier.js';
-import { RESOURCE } from '../protected-guest.js';
-import { IMAGE, rollingUpgrade, underLoad } from './procedure.js';
+import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
+import { IMAGE, cutPower, rollingUpgrade, underLoad } from './procedure.js';
 import { downgrade, engineRelease, install, startPrevious } from './releases.js';
 
 const COMMAND = createCommand(RESOURCE, { disk_mode: 'replicated' });
 
-test('a rolling downgrade to 0.4.0 keeps the guest running and protected', async (context) => {
-  const guest = await startPrevious(context, '0.4.0', undefined, COMMAND);
+test('a rolling downgrade of a tuned pair to 0.4.0 keeps the guest running and protected', async (context) => {
+  const hosts = () => ProtectedGuest.hosts({ default_timers: true, qdevice: true, fence_duration_s: 10 });
+  const guest = await startPrevious(context, '0.4.0', hosts, COMMAND);
+  const { lab } = guest;
+  const run = (command: string) => lab.node('n1').run(command.split(' '), { timeout_ms: 120_000 });
+  await setUpWitnesses(lab);
+  await startPcsd(lab);
   await underLoad(guest, async (settle) => {
     await rollingUpgrade(guest, settle, (node) => install(guest, node));
+    await run('kemari tune --apply');
+    await guest.armed();
+
+    // The steps of "Downgrade to release 0.4.0" in docs/upgrading.md.
+    await run(`pcs resource meta ${RESOURCE} requires=`);
+    await run(`pcs resource update ${RESOURCE} failover_journal_mib= max_delay=`);
+    await run('kemari status --wait');
+    expect(await run('cibadmin --query --scope resources')).not.toContain('name="requires"');
     await rollingUpgrade(guest, settle, (node) => downgrade(guest, node, '0.4.0'));
-    for (const node of guest.lab.nodes) expect(await engineRelease(guest, node)).toBe('0.4.0');
+    for (const node of lab.nodes) expect(await engineRelease(guest, node)).toBe('0.4.0');
+    await cutPower(guest);
   });
   expect(await guest.coldBoots()).toBe(1);
 });
