@@ -1,7 +1,10 @@
 import type { EngineEvidence } from './evidence.js';
 
-/** The part of the cluster state to poll. Each poll spawns three or four processes, so it is kept minimal. */
-export type Watch = 'nothing' | 'requests' | 'quorum' | 'everything';
+/**
+ * The part of the cluster state to poll. A poll of everything spawns up to eight processes, so it is kept minimal.
+ * `constraint` becomes `everything` if it finds an outdate request or a fencing constraint.
+ */
+export type Watch = 'nothing' | 'requests' | 'constraint' | 'quorum' | 'everything';
 
 export interface WatchEvidence {
   /** Undefined if the engine is dead. */
@@ -14,6 +17,8 @@ export interface WatchEvidence {
   readonly peer_runs_guest?: boolean;
   /** The witness has just lost the primary, so Pacemaker is about to promote this replica. */
   readonly awaits_promotion?: boolean;
+  /** The primary may continue with the witness's grant, which leaves neither a request nor a constraint. */
+  readonly is_bound?: boolean;
 }
 
 /**
@@ -33,7 +38,8 @@ export function decideWatch(evidence: WatchEvidence): Watch {
       return needs_cleanup && !engine.connected ? 'everything' : 'requests';
     // The promotion makes its own query. The polls of many VMs would take the CPU from their promotions.
     case 'in-sync':
-      return engine.connected || evidence.awaits_promotion ? 'nothing' : 'everything';
+      if (engine.connected || evidence.awaits_promotion) return 'nothing';
+      return evidence.is_bound ? 'everything' : 'constraint';
     case 'handed-over':
       return engine.connected ? 'nothing' : 'everything';
     case 'frozen':

@@ -43,6 +43,14 @@ export async function clusterView(
   return confirmFenced(view, fencedNodes(history), fencedNodes(history, wallClock()));
 }
 
+/** Reads the local copy of the CIB, so the answer proves nothing. True if the query fails. */
+export function mayHaveConstraint(resource: string): Promise<boolean> {
+  return queryView(resource, [], limits.cluster_tool_ms).then(
+    ({ constraint }) => constraint !== undefined,
+    () => true,
+  );
+}
+
 /**
  * Queries another node directly, because the local membership may be stale. The timeout is fixed: a late answer does not
  * show that the node is still alive.

@@ -16,7 +16,8 @@ test.each<[string, string, Readonly<Record<string, boolean>>, Watch]>([
   ['output is suspended with the link down', 'frozen', GONE, 'everything'],
   ['the secondary sent an outdate notice', 'frozen', { ...GONE, has_outdate_notice: true }, 'quorum'],
   ['a connected secondary polls nothing', 'in-sync', CONNECTED, 'nothing'],
-  ['a disconnected secondary may be outdated or promoted', 'in-sync', GONE, 'everything'],
+  ['a disconnected secondary may be outdated or promoted', 'in-sync', GONE, 'constraint'],
+  ['the primary may continue with the grant', 'in-sync', { ...GONE, is_bound: true }, 'everything'],
   ['a guest was handed over', 'handed-over', GONE, 'everything'],
   ['an empty secondary may get an outdate request', 'empty', GONE, 'requests'],
   ['a syncing secondary may get an outdate request', 'receiving', CONNECTED, 'requests'],
@@ -28,9 +29,9 @@ test.each<[string, string, Readonly<Record<string, boolean>>, Watch]>([
   ['the guest is paused here', 'parked', GONE, 'nothing'],
   ['the guest has powered off', 'ended', GONE, 'nothing'],
 ])('%s (%s)', (_, state, flags, watch) => {
-  const { has_outdate_notice = false, needs_cleanup = false, peer_runs_guest = false, ...link } = flags;
-  const engine = { state, ...link } as unknown as Parameters<typeof decideWatch>[0]['engine'];
-  expect(decideWatch({ engine, has_outdate_notice, needs_cleanup, peer_runs_guest })).toBe(watch);
+  const { connected, silent, ...facts } = flags;
+  const engine = { state, connected, silent } as unknown as Parameters<typeof decideWatch>[0]['engine'];
+  expect(decideWatch({ engine, has_outdate_notice: false, needs_cleanup: false, ...facts })).toBe(watch);
 });
 
 test('the supervisor of a dead engine polls for outdate requests', () => {

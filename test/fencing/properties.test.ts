@@ -294,3 +294,18 @@ test('a guest is killed only for a later generation, and only obsolete constrain
   for (const kind of ['give-up', 'remove-constraint', 'replace-constraint', 'take-over-constraint'])
     expect(kinds.get(kind), kind).toBeGreaterThan(DECIDED_MIN);
 });
+
+test('a replica without a ticket has nothing to do while there is no request and no constraint', () => {
+  // `decideWatch` relies on this to skip the other queries.
+  let decided = 0;
+  fc.assert(
+    fc.property(evidence, (all) => {
+      if (all.engine?.state !== 'in-sync') return;
+      decided += 1;
+      const cluster = all.cluster && { ...all.cluster, constraint: undefined };
+      expect(decide({ ...all, cluster, requests: new Map() })).toEqual({ kind: 'nothing' });
+    }),
+    { numRuns: RUNS },
+  );
+  expect(decided).toBeGreaterThan(DECIDED_MIN);
+});

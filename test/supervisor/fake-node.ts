@@ -9,7 +9,7 @@ import { pathsOf } from '../../src/common/paths.js';
 import { parseXml } from '../../src/common/xml.js';
 import type { EngineStatus } from '../../src/engine/messages.js';
 import { viewCluster } from '../../src/pacemaker/cluster-view.js';
-import { clusterView } from '../../src/pacemaker/dc-query.js';
+import { clusterView, mayHaveConstraint } from '../../src/pacemaker/dc-query.js';
 import { initialState, type DurableState, type DurableStore } from '../../src/state/durable-state.js';
 import type { Launch } from '../../src/state/launch.js';
 import { StateStore } from '../../src/state/store.js';
@@ -19,7 +19,7 @@ import { Store } from '../../src/supervisor/model/store.js';
 import { EngineSession, type SessionOwner } from '../../src/supervisor/process/engine-session.js';
 import { Supervisor } from '../../src/supervisor/supervisor.js';
 
-const UUID = '11111111-2222-4333-8444-555555555555';
+export const UUID = '11111111-2222-4333-8444-555555555555';
 const CIB = readFileSync(new URL('../fixtures/cib/protected.xml', import.meta.url), 'utf8');
 
 /** The cluster tools of n1. Each takes 10 ms. */
@@ -33,12 +33,17 @@ export class FakeCluster {
   /** This tool does not answer until its timeout. */
   hung: string | undefined;
   is_quorate = true;
+  has_constraint = false;
 
   constructor() {
     vi.mocked(execa).mockImplementation(this.#run.bind(this) as never);
     vi.mocked(clusterView).mockImplementation(() => {
       this.calls.push('cibadmin');
       return Promise.resolve(viewCluster(parseXml(CIB), 'vm1'));
+    });
+    vi.mocked(mayHaveConstraint).mockImplementation(() => {
+      this.calls.push('cibadmin local');
+      return Promise.resolve(this.has_constraint);
     });
   }
 
@@ -143,6 +148,10 @@ export class FakeNode {
   enter(state: EngineStatus['state'], change: Partial<EngineStatus> = {}): void {
     this.#become(state, change);
     this.#owner?.onEvent({ event: 'state', state } as never);
+  }
+
+  disconnect(): void {
+    this.enter(this.#engine.state, { peer: { ...this.#engine.peer, connected: false } });
   }
 
   killEngine(): void {

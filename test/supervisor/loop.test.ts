@@ -1,7 +1,8 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { limits } from '../../src/common/limits.js';
 import type { EngineState } from '../../src/engine/messages.js';
-import { FakeNode } from './fake-node.js';
+import { formatToken } from '../../src/fencing/outdate-token.js';
+import { FakeNode, UUID } from './fake-node.js';
 
 vi.mock('execa', () => ({ execa: vi.fn() }));
 vi.mock('../../src/pacemaker/dc-query.js');
@@ -214,6 +215,22 @@ describe('the schedule', () => {
     await wait(21_000);
     expect(await pollsIn(10_000)).toBeLessThanOrEqual(11);
   });
+
+  test.for(['request', 'constraint'])(
+    'a disconnected replica queries the DC only when it sees a %s',
+    async (sign) => {
+      const node = await steady('in-sync');
+      const { cluster } = node;
+      node.disconnect();
+      await wait(5000);
+      expect(cluster.calls.filter((call) => call === 'cibadmin local').length).toBeGreaterThanOrEqual(5);
+      expect(cluster.calls.filter((call) => call === 'cibadmin' || call === 'crm_node')).toEqual([]);
+      if (sign === 'constraint') cluster.has_constraint = true;
+      else cluster.set('kemari-ask-vm1', 'n2', formatToken({ through: 0, engine_id: UUID }));
+      await wait(limits.tick_ms + 100);
+      expect(cluster.calls).toEqual(expect.arrayContaining(['cibadmin', 'crm_node']));
+    },
+  );
 
   test('a flapping link does not postpone the check of the constraints', async () => {
     const node = await steady('protected');

@@ -4,7 +4,7 @@ import { limits } from '../../common/limits.js';
 import type { Watch } from '../../fencing/decide-watch.js';
 import type { Evidence, PeerEvidence } from '../../fencing/evidence.js';
 import { parseToken, type OutdateToken, type OutdateTokens } from '../../fencing/outdate-token.js';
-import { clusterView } from '../../pacemaker/dc-query.js';
+import { clusterView, mayHaveConstraint } from '../../pacemaker/dc-query.js';
 import { hasQuorum } from '../../pacemaker/tools.js';
 import { parseNodeState } from '../../state/attribute.js';
 import type { ClusterReader } from './cluster-reader.js';
@@ -37,10 +37,18 @@ export interface QueryTimeouts {
  */
 export async function queryCluster(
   { launch: { resource, node, peers }, cluster: reader }: SupervisorParts,
-  watch: Watch | 'others',
+  scope: Watch | 'others',
   { dc_ms = limits.cluster_tool_ms, max_ms = limits.cluster_tool_ms }: QueryTimeouts = {},
 ): Promise<ClusterSnapshot> {
-  if (watch === 'requests') return { ...NO_SNAPSHOT, ...(await queryRequests(reader)) };
+  if (scope === 'requests') return { ...NO_SNAPSHOT, ...(await queryRequests(reader)) };
+  if (scope === 'constraint') {
+    const [mayBeBanned, requests] = await Promise.all([
+      mayHaveConstraint(resource),
+      queryTokens(reader, 'outdate_request'),
+    ]);
+    if (!mayBeBanned && requests.size === 0) return NO_SNAPSHOT;
+  }
+  const watch = scope === 'constraint' ? 'everything' : scope;
   const began = monotonic();
   const [view, members] = await Promise.all([
     watch === 'everything' || watch === 'others'

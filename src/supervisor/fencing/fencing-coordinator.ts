@@ -4,6 +4,7 @@ import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { EngineRefusal } from '../../engine/client.js';
 import type { EngineStatus } from '../../engine/messages.js';
+import { isBound } from '../../fencing/arming.js';
 import {
   decide,
   decideConstraintTransfer,
@@ -255,8 +256,10 @@ export class FencingCoordinator {
     const engine = status && { state: status.state, ...status.peer };
     const has_outdate_notice = status !== undefined && this.hasOutdateNotice(status.generation);
     const peer_runs_guest = [...this.#state.bootWatch.peers.values()].some((one) => one?.role === 'primary');
-    const [needs_cleanup, awaits_promotion] = [this.#needsCleanup, this.#witness.awaitsPromotion];
-    return decideWatch({ engine, has_outdate_notice, needs_cleanup, peer_runs_guest, awaits_promotion });
+    return decideWatch({
+      ...{ engine, has_outdate_notice, peer_runs_guest, needs_cleanup: this.#needsCleanup },
+      ...{ awaits_promotion: this.#witness.awaitsPromotion, is_bound: isBound(this.#witness.tickets.own) },
+    });
   }
 
   async #step(): Promise<Pace> {
