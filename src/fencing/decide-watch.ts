@@ -18,7 +18,7 @@ export interface WatchEvidence {
   /** The witness has just lost the primary, so Pacemaker is about to promote this replica. */
   readonly awaits_promotion?: boolean;
   /** The primary may continue with the witness's grant, which leaves neither a request nor a constraint. */
-  readonly is_bound?: boolean;
+  readonly is_bound: boolean;
 }
 
 /**

@@ -45,10 +45,14 @@ export async function clusterView(
 
 /** Reads the local copy of the CIB, so the answer proves nothing. True if the query fails. */
 export function mayHaveConstraint(resource: string): Promise<boolean> {
-  return queryView(resource, [], limits.cluster_tool_ms).then(
-    ({ constraint }) => constraint !== undefined,
-    () => true,
-  );
+  // The promotion that may follow takes its timeout from the duration of this query.
+  const range = { min_ms: limits.cluster_tool_ms, max_ms: limits.cluster_tool_ms };
+  return timeouts.local
+    .run(range, (timeout) => queryView(resource, [], timeout))
+    .then(
+      ({ constraint }) => constraint !== undefined,
+      () => true,
+    );
 }
 
 /**

@@ -31,11 +31,13 @@ test.each<[string, string, Readonly<Record<string, boolean>>, Watch]>([
 ])('%s (%s)', (_, state, flags, watch) => {
   const { connected, silent, ...facts } = flags;
   const engine = { state, connected, silent } as unknown as Parameters<typeof decideWatch>[0]['engine'];
-  expect(decideWatch({ engine, has_outdate_notice: false, needs_cleanup: false, ...facts })).toBe(watch);
+  expect(
+    decideWatch({ engine, has_outdate_notice: false, needs_cleanup: false, is_bound: false, ...facts }),
+  ).toBe(watch);
 });
 
 test('the supervisor of a dead engine polls for outdate requests', () => {
-  const dead = { engine: undefined, has_outdate_notice: false };
+  const dead = { engine: undefined, has_outdate_notice: false, is_bound: false };
   expect(decideWatch({ ...dead, needs_cleanup: false })).toBe('requests');
   expect(decideWatch({ ...dead, needs_cleanup: true })).toBe('everything');
 });
@@ -44,7 +46,7 @@ test('a replica does not poll while it awaits its promotion, but a frozen primar
   const watch = (state: 'in-sync' | 'frozen') =>
     decideWatch({
       engine: { state, connected: false, silent: false },
-      ...{ has_outdate_notice: false, needs_cleanup: false, awaits_promotion: true },
+      ...{ has_outdate_notice: false, needs_cleanup: false, awaits_promotion: true, is_bound: true },
     });
   expect([watch('in-sync'), watch('frozen')]).toEqual(['nothing', 'everything']);
 });

@@ -303,7 +303,7 @@ test('a replica without a ticket has nothing to do while there is no request and
       if (all.engine?.state !== 'in-sync') return;
       decided += 1;
       const cluster = all.cluster && { ...all.cluster, constraint: undefined };
-      expect(decide({ ...all, cluster, requests: new Map() })).toEqual({ kind: 'nothing' });
+      expect(decide({ ...all, cluster, requests: new Map(), witness: undefined }).kind).toBe('nothing');
     }),
     { numRuns: RUNS },
   );

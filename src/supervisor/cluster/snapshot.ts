@@ -42,11 +42,10 @@ export async function queryCluster(
 ): Promise<ClusterSnapshot> {
   if (scope === 'requests') return { ...NO_SNAPSHOT, ...(await queryRequests(reader)) };
   if (scope === 'constraint') {
-    const [mayBeBanned, requests] = await Promise.all([
-      mayHaveConstraint(resource),
-      queryTokens(reader, 'outdate_request'),
-    ]);
-    if (!mayBeBanned && requests.size === 0) return NO_SNAPSHOT;
+    // A frozen guest waits for the answer to a request, so that answer must not wait for this query.
+    const mayBeBanned = mayHaveConstraint(resource);
+    const requests = await queryTokens(reader, 'outdate_request');
+    if (requests.size === 0 && !(await mayBeBanned)) return NO_SNAPSHOT;
   }
   const watch = scope === 'constraint' ? 'everything' : scope;
   const began = monotonic();
