@@ -127,16 +127,19 @@ async function partitionWithStaleCib(context: FaultContext): Promise<void> {
   await signal(context, 'secondary', 'supervisor', 'CONT');
 }
 
-/** Restarts the cluster stack on the secondary, including a fencer that failed to respawn. */
+/**
+ * Restarts the cluster stack on the secondary, including a daemon that pacemakerd has not respawned. A fencer that started
+ * without a CIB manager knows no device, so it restarts too.
+ */
 async function restartClusterStack(context: FaultContext): Promise<void> {
   await startCluster(context, 'secondary');
-  const isThere = async (daemon: string) =>
-    (await context.guest.lab.exec(context.secondary, ['pidof', daemon])).exit_code === 0;
-  if (await isThere('pacemaker-fenced')) return;
-  // The fencer is usually still starting.
+  const check = ['sh', '-c', 'pidof pacemaker-based && pidof pacemaker-fenced'];
+  const areThere = async () => (await context.guest.lab.exec(context.secondary, check)).exit_code === 0;
+  if (await areThere()) return;
+  // They are usually still starting.
   await sleep(3000);
-  if (!(await isThere('pacemaker-fenced')))
-    await ignoreErrors(onHost(context, 'secondary', 'kill -KILL $(pidof pacemakerd)'));
+  if (!(await areThere()))
+    await ignoreErrors(onHost(context, 'secondary', 'kill -KILL $(pidof pacemakerd pacemaker-fenced)'));
 }
 
 async function healPartition(context: FaultContext): Promise<void> {
