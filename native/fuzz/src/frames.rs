@@ -128,13 +128,12 @@ pub fn headings(wire: &[u8]) -> (Vec<Heading>, usize) {
     (headings, wire.len() - rest.len())
 }
 
-/// The frame types that a secondary sends.
-const REPLY_KINDS: [FrameKind; 5] = [
+/// The frame types that a secondary sends, except heartbeats. It answers each heartbeat that has a generation.
+const REPLY_KINDS: [FrameKind; 4] = [
     FrameKind::Ack,
     FrameKind::HandoverAck,
     FrameKind::EndAck,
     FrameKind::TrialResult,
-    FrameKind::Heartbeat,
 ];
 
 pub fn run(data: &[u8]) {
