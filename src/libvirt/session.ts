@@ -20,6 +20,8 @@ export class Session {
   opened: { readonly uri: string; readonly is_read_only: boolean } | undefined;
   /** The client has asked for storage pool events, as virt-manager does. */
   is_virt_manager = false;
+  /** Each domain as of the last XML that virt-manager has read, until it reads the state. The key is the resource. */
+  readonly dumped = new Map<string, Domain>();
 
   constructor(hypervisor: Hypervisor, output: Output, caller: Caller) {
     this.hypervisor = hypervisor;

@@ -102,6 +102,19 @@ test('a guest on another node is paused and active, except for virt-manager', as
   expect(await answers()).toMatchObject({ state: 5, info: 5, is_active: 0 });
 });
 
+test.each([
+  ['virt-manager', true, [5, 1]],
+  ['another client', false, [1, 1]],
+])('the states that %s reads if the guest arrives after the XML', async (_, isVirtManager, states) => {
+  let domain = domainWith({ protection: { ...VM.protection, primary: 'n3' } }, null);
+  const { call } = await open(false, { domains: () => Promise.resolve([domain]) });
+  if (isVirtManager) await call(368, [xdr.int(0), xdr.int(false)]);
+  expect((await call(14, [REFERENCE, xdr.int(0)])).body.toString()).not.toContain('5903');
+  domain = DOMAIN;
+  const state = async () => (await call(16, REFERENCE)).body.readInt32BE(0);
+  expect([await state(), await state()]).toEqual(states);
+});
+
 test("virt-manager's Delete neither stops the guest nor unlinks a file, even if the cluster does not answer", async () => {
   let isDown = false;
   const domains = () => (isDown ? Promise.reject(new Error('no answer')) : Promise.resolve([DOMAIN]));

@@ -66,8 +66,10 @@ export const domainProcedures = {
   ),
 
   getXml: procedure(14, 'read', { domain, flags: uint }, async (args, session) => {
-    const { xml, inactive_xml } = await session.find(args.domain);
-    return xdr.text((args.flags & XML_INACTIVE) === 0 ? xml : inactive_xml);
+    const found = await session.find(args.domain);
+    if ((args.flags & XML_INACTIVE) !== 0) return xdr.text(found.inactive_xml);
+    if (session.is_virt_manager) session.dumped.set(found.resource, found);
+    return xdr.text(found.xml);
   }),
   getMetadata: procedure(
     265,
@@ -80,7 +82,11 @@ export const domainProcedures = {
     },
   ),
   getInfo: procedure(16, 'read', { domain }, async (args, session) => {
-    const found = await session.find(args.domain);
+    const current = await session.find(args.domain);
+    // virt-manager reads the XML and then the state. If the guest arrived in between, it would open a display
+    // without a port and never try again. The event of the arrival makes it read both again.
+    const found = session.dumped.get(current.resource) ?? current;
+    session.dumped.delete(current.resource);
     const usage = isLocal(found) ? await session.hypervisor.processUsage(found) : undefined;
     const cpu_ns = usage ? usage.user_ns + usage.system_ns : 0;
     const memory = xdr.hyper(found.memory_kib);
