@@ -29,7 +29,10 @@ test('a rolling downgrade of a tuned pair to 0.4.0 keeps the guest running and p
     await run('kemari status --wait');
     expect(await run('cibadmin --query --scope resources')).not.toContain('name="requires"');
     await rollingUpgrade(guest, settle, (node) => downgrade(guest, node, '0.4.0'));
-    for (const node of lab.nodes) expect(await engineRelease(guest, node)).toBe('0.4.0');
+    for (const node of lab.nodes) {
+      expect(await engineRelease(guest, node)).toBe('0.4.0');
+      await lab.node(node).run(['sh', '-c', 'rm -f /var/lib/kemari/*/lineage-generation']);
+    }
     await cutPower(guest);
   });
   expect(await guest.coldBoots()).toBe(1);
