@@ -82,7 +82,10 @@ export function reservationUpdate(
   const set = primitive.children.find(
     (one) => one.name === 'meta_attributes' && idOf(one) !== '' && descendants(one, 'rule').length === 0,
   );
-  const setId = set ? idOf(set) : `${id}-kemari-meta`;
+  // crm_resource adds a second set unless the first has this id.
+  const usual = `${id}-meta_attributes`;
+  const isTaken = descendants(cib, 'meta_attributes').some((one) => idOf(one) === usual);
+  const setId = set ? idOf(set) : isTaken ? `${id}-kemari-meta` : usual;
   return {
     xpath,
     xml: `<primitive id="${id}"><meta_attributes id="${setId}">${pair}</meta_attributes></primitive>`,

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { execa } from 'execa';
 import { assert, expect, onTestFinished, test, vi } from 'vitest';
 import { parseXml, type Element } from '../../src/common/xml.js';
 import { vmResources } from '../../src/pacemaker/resources.js';
@@ -98,4 +99,19 @@ test('cibadmin applies only the first of several conflicting reservations', asyn
   // The parameters of a are intact, and b still has one set, now with two meta attributes.
   expect(vms[0]?.parameters.get('sync_address')).toBe(NET_A.sync_address);
   expect(vms[1]?.primitive.children.map(({ children }) => children.length)).toEqual([2]);
+
+  // pcs can remove what crm_resource adds only if both use the same set.
+  await execa('crm_resource', ['-r', 'a', '--meta', '-p', 'requires', '-v', 'quorum']);
+  const sets = vmResources(await cib())[0]?.primitive.children.filter(
+    ({ name }) => name === 'meta_attributes',
+  );
+  expect(sets?.map(({ children }) => children.length)).toEqual([2]);
+});
+
+test('a reservation does not join a set that has a rule', () => {
+  const ruled = vm('a', {}, { priority: '1' }).replace('<nvpair', '<rule id="r" score="0"/><nvpair');
+  const seen = parseXml(cibXml([ruled]));
+  const [resource] = vmResources(seen);
+  assert(resource);
+  expect(reservationUpdate(seen, resource, 7900).xml).toContain('<meta_attributes id="a-kemari-meta">');
 });

@@ -24,7 +24,7 @@ test('a rolling downgrade of a tuned pair to 0.4.0 keeps the guest running and p
     await guest.armed();
 
     // The steps of "Downgrade to release 0.4.0" in docs/upgrading.md.
-    await run(`pcs resource meta ${RESOURCE} requires=`);
+    await run(`crm_resource --resource ${RESOURCE} --meta --force --delete-parameter requires`);
     await run(`pcs resource update ${RESOURCE} failover_journal_mib= max_delay=`);
     await run('kemari status --wait');
     expect(await run('cibadmin --query --scope resources')).not.toContain('name="requires"');

@@ -89,7 +89,7 @@ test('the documented downgrade of a tuned pair keeps the guest running and prote
     await guest.armed();
 
     await pcs('update', RESOURCE, 'witness=');
-    await pcs('meta', RESOURCE, 'requires=');
+    await lab.node('n1').run(['crm_resource', '-r', RESOURCE, '--meta', '--force', '-d', 'requires']);
     await rollingUpgrade(guest, settle, (node) => downgrade(guest, node, RELEASE));
     for (const node of lab.nodes) expect(await engineRelease(guest, node)).toBe(RELEASE);
     expect(await resumesBeforeFencing(guest)).toBe(false);
