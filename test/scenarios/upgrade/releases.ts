@@ -12,15 +12,16 @@ import { IMAGE, createImages } from './procedure.js';
 export const PREVIOUS = 'cache/previous-release';
 
 /** Includes settings that release 0.1.0 accepts but does not pass to QEMU. */
-const XML = domainXml({ disk: { source: IMAGE } }).replace(
-  '<devices>',
-  `<clock offset='utc'><timer name='rtc' tickpolicy='catchup'/><timer name='pit' tickpolicy='delay'/></clock>
+const xmlWith = (image: string): string =>
+  domainXml({ disk: { source: image } }).replace(
+    '<devices>',
+    `<clock offset='utc'><timer name='rtc' tickpolicy='catchup'/><timer name='pit' tickpolicy='delay'/></clock>
   <pm><suspend-to-mem enabled='no'/><suspend-to-disk enabled='no'/></pm>
   <on_crash>destroy</on_crash>
   <devices>
     <rng model='virtio'><backend model='random'>/dev/urandom</backend></rng>
     <video><model type='vga'/></video>`,
-);
+  );
 
 /** Starts a cluster on which `release` protects a guest. */
 export async function startPrevious(
@@ -28,6 +29,7 @@ export async function startPrevious(
   release: string,
   hosts: () => Promise<ProtectedGuest> = () => ProtectedGuest.hosts(),
   command?: readonly string[],
+  image: string = IMAGE,
 ): Promise<ProtectedGuest> {
   context.skip(
     !existsSync(join(PROJECT, PREVIOUS, release, 'key')),
@@ -42,8 +44,8 @@ export async function startPrevious(
   for (const node of lab.nodes) await downgrade(guest, node, release);
   // The current build must accept the sync key that the release has generated.
   await shareKey(lab);
-  await createImages(guest);
-  await writeDomain(lab, RESOURCE, XML);
+  await createImages(guest, image);
+  await writeDomain(lab, RESOURCE, xmlWith(image));
   await lab.node('n1').run(command ?? tunedCommand(lab, RESOURCE, { disk_mode: 'replicated' }));
   await guest.protected();
   return guest;
