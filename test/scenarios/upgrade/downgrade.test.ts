@@ -21,13 +21,15 @@ test('a rolling downgrade of a tuned pair to 0.4.0 keeps the guest running and p
   await underLoad(guest, async (settle) => {
     await rollingUpgrade(guest, settle, (node) => install(guest, node));
     await run('kemari tune --apply');
+    await run(`pcs resource update ${RESOURCE} max_delay=2s`);
     await guest.armed();
 
     // The steps of "Downgrade to release 0.4.0" in docs/upgrading.md.
     await run(`crm_resource --resource ${RESOURCE} --meta --force --delete-parameter requires`);
-    await run(`pcs resource update ${RESOURCE} failover_journal_mib= max_delay=`);
+    await run(`crm_resource --resource ${RESOURCE} --force --delete-parameter failover_journal_mib`);
+    await run(`crm_resource --resource ${RESOURCE} --force --delete-parameter max_delay`);
     await run('kemari status --wait');
-    expect(await run('cibadmin --query --scope resources')).not.toContain('name="requires"');
+    expect(await run('cibadmin --query --scope resources')).not.toMatch(/name="(?:requires|max_delay)"/);
     await rollingUpgrade(guest, settle, (node) => downgrade(guest, node, '0.4.0'));
     for (const node of lab.nodes) {
       expect(await engineRelease(guest, node)).toBe('0.4.0');
