@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { createCommand } from '../../lab/kemari/resource.js';
 import { setUpWitnesses } from '../../lab/kemari/witness.js';
 import { startPcsd } from '../../lab/pcsd.js';
+import { loadThresholdApplied } from '../../lab/throttle.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 import { WAIT, resumeOnJournal } from '../witness/journal-steps.js';
 import { cutPower, underLoad, upgradeNode } from './procedure.js';
@@ -32,6 +33,7 @@ test('a guest with a shared disk survives power cuts while the releases are mixe
     await upgradeNode(guest, older, (node) => install(guest, node));
     await settle();
     await tune('--failover-journal');
+    await loadThresholdApplied(lab);
   });
   const { secondary, verifier, fence } = await resumeOnJournal(guest);
   await fence();
