@@ -1,11 +1,13 @@
 // A secondary whose disk is much slower than the primary's. Each host accesses its copy through a local nbdkit.
 import { beforeAll, expect, test } from 'vitest';
-import { VERIFIER_DISK_SIZE, WriteVerifier } from '../../lab/traffic/write-verifier.js';
+import { WriteVerifier } from '../../lab/traffic/write-verifier.js';
 import { passes, reported } from '../faults/sick.js';
 import { useProtectedGuest } from '../hooks.js';
 import { DATABASES, ProtectedGuest } from '../protected-guest.js';
 
 const PORT = 10_809;
+/** The export reports no holes and runs a shell for each request. The first boot and the initial sync read all of it. */
+const DISK_SIZE = '64M';
 /** Writes take 400 ms while this file exists. */
 const SLOW = '/run/slow';
 
@@ -20,7 +22,7 @@ beforeAll(async () => {
     `pwrite=[ ! -e ${SLOW} ] || sleep 0.4; dd of=${image} seek=$4 oflag=seek_bytes conv=notrunc bs=1M status=none`,
   ];
   for (const node of guest.lab.nodes) {
-    await guest.lab.node(node).run(['truncate', '-s', VERIFIER_DISK_SIZE, image]);
+    await guest.lab.node(node).run(['truncate', '-s', DISK_SIZE, image]);
     await guest.lab.node(node).run(['nbdkit', '--ipaddr', '127.0.0.1', '--port', `${PORT}`, ...plugin]);
   }
   await guest.create({ disk: { source: PORT } }, { disk_mode: 'replicated' });
