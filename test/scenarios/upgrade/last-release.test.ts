@@ -4,8 +4,8 @@ import { createCommand } from '../../lab/kemari/resource.js';
 import { setUpWitnesses } from '../../lab/kemari/witness.js';
 import { startPcsd } from '../../lab/pcsd.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
-import { cutPower, underLoad, upgradeNode } from './procedure.js';
-import { engineRelease, install, startPrevious } from './releases.js';
+import { underLoad, upgradeNode } from './procedure.js';
+import { failOverTo, install, startPrevious } from './releases.js';
 
 test('a rolling upgrade of a tuned pair from 0.4.0, with a power cut in each direction while the releases are mixed', async (context) => {
   const guest = await startPrevious(
@@ -24,15 +24,8 @@ test('a rolling upgrade of a tuned pair from 0.4.0, with a power cut in each dir
     await upgradeNode(guest, newer, (node) => install(guest, node));
     await settle();
     await tune(newer);
-    for (const [survivor, release] of [
-      [newer, 'current'],
-      [older, '0.4.0'],
-    ] as const) {
-      await guest.armed();
-      await cutPower(guest);
-      expect(await settle()).toBe(survivor);
-      expect(await engineRelease(guest, survivor)).toBe(release);
-    }
+    await failOverTo(guest, settle, newer, 'current');
+    await failOverTo(guest, settle, older, '0.4.0');
     await upgradeNode(guest, older, (node) => install(guest, node));
     await settle();
     expect(await guest.armed()).toMatchObject({ primary: newer });

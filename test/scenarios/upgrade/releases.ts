@@ -1,13 +1,13 @@
 // Installs the earlier releases that build-previous.sh has built.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { onTestFailed, onTestFinished, type TestContext } from 'vitest';
+import { expect, onTestFailed, onTestFinished, type TestContext } from 'vitest';
 import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
 import { shareKey } from '../../lab/kemari/install.js';
 import { tunedCommand } from '../../lab/kemari/resource.js';
 import { PROJECT } from '../../lab/project.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
-import { IMAGE, createImages } from './procedure.js';
+import { IMAGE, createImages, cutPower, type Settle } from './procedure.js';
 
 export const PREVIOUS = 'cache/previous-release';
 
@@ -67,4 +67,17 @@ export async function engineRelease({ lab }: ProtectedGuest, node: string): Prom
     cd /run/project/${PREVIOUS}
     for release in *; do if cmp -s $engine $release/dist/kemari-engine; then echo $release; fi; done`;
   return (await lab.node(node).run(['bash', '-c', script])).trim();
+}
+
+/** Cuts the power of an armed pair's primary, and checks that the guest continues on `survivor` with `release`. */
+export async function failOverTo(
+  guest: ProtectedGuest,
+  settle: Settle,
+  survivor: string,
+  release: string,
+): Promise<void> {
+  await guest.armed();
+  await cutPower(guest);
+  expect(await settle()).toBe(survivor);
+  expect(await engineRelease(guest, survivor)).toBe(release);
 }

@@ -6,8 +6,8 @@ import { startPcsd } from '../../lab/pcsd.js';
 import { loadThresholdApplied } from '../../lab/throttle.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 import { WAIT, resumeOnJournal } from '../witness/journal-steps.js';
-import { cutPower, underLoad, upgradeNode } from './procedure.js';
-import { engineRelease, install, startPrevious } from './releases.js';
+import { underLoad, upgradeNode } from './procedure.js';
+import { failOverTo, install, startPrevious } from './releases.js';
 
 test('a guest with a shared disk survives power cuts while the releases are mixed, and then gets a failover journal', async (context) => {
   const hosts = () => ProtectedGuest.hosts({ default_timers: true, qdevice: true, fence_duration_s: 10 });
@@ -21,15 +21,8 @@ test('a guest with a shared disk survives power cuts while the releases are mixe
     const { primary: older, secondary: newer } = await guest.armed();
     await upgradeNode(guest, newer, (node) => install(guest, node));
     await settle();
-    for (const [survivor, release] of [
-      [newer, 'current'],
-      [older, '0.4.0'],
-    ] as const) {
-      await guest.armed();
-      await cutPower(guest);
-      expect(await settle()).toBe(survivor);
-      expect(await engineRelease(guest, survivor)).toBe(release);
-    }
+    await failOverTo(guest, settle, newer, 'current');
+    await failOverTo(guest, settle, older, '0.4.0');
     await upgradeNode(guest, older, (node) => install(guest, node));
     await settle();
     await tune('--failover-journal');
