@@ -1,15 +1,18 @@
 import { reportErrors } from './cli/report-errors.js';
+import { overlongReason } from './pacemaker/exit-reason.js';
 import type { Program } from './program.js';
+
+let loaded: Program | undefined;
 
 /**
  * The entry bundle contains only monitor and meta-data, so that they start quickly. Other commands load the full
  * program.
  */
 async function program(): Promise<Program> {
-  return (await import('./load-program.js')).loadProgram();
+  return (loaded ??= (await import('./load-program.js')).loadProgram());
 }
 
-async function main(argv: readonly string[]): Promise<number> {
+async function run(argv: readonly string[]): Promise<number> {
   const [name, ...rest] = argv;
   if (rest.includes('--help')) return await (await program()).run(argv, process.env);
   switch (name) {
@@ -29,6 +32,17 @@ async function main(argv: readonly string[]): Promise<number> {
     default:
       return await (await program()).run(argv, process.env);
   }
+}
+
+async function main(argv: readonly string[]): Promise<number> {
+  const code = await run(argv);
+  const reason = overlongReason();
+  if (loaded !== undefined || reason !== undefined) {
+    // A program that fails to load must not change the result of a monitor.
+    const full = await program().catch(() => undefined);
+    await full?.publishReason(argv, process.env, reason);
+  }
+  return code;
 }
 
 void main(process.argv.slice(2)).then((code) => {

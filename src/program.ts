@@ -4,6 +4,7 @@ import { commands } from './cli/commands.js';
 import type { Command } from './cli/commands/command.js';
 import { AgentError } from './common/error.js';
 import type { Environment } from './common/paths.js';
+import { overlongReason } from './pacemaker/exit-reason.js';
 
 /**
  * The interface of the full program. Each bundle has its own copy of every class, so only plain data may pass between
@@ -12,6 +13,8 @@ import type { Environment } from './common/paths.js';
 export interface Program extends MonitorHandlers {
   /** Runs a command, reports any error, and returns the exit code. */
   run(argv: readonly string[], env: Environment): Promise<number>;
+  /** Publishes the whole text of a long exit reason. The default is the reason that the full program has written. */
+  publishReason(argv: readonly string[], env: Environment, reason: string | undefined): Promise<void>;
   /** Loads the actions that a failover waits for. The build calls this before it creates the code cache. */
   loadFailoverActions(): Promise<unknown>;
 }
@@ -38,6 +41,10 @@ function commandOf(argv: readonly string[]): Command | undefined {
 
 export const program: Program = {
   run: (argv, env) => reportErrors(() => run(argv, env), commandOf(argv)),
+  publishReason: async (argv, env, reason = overlongReason()) => {
+    if (reason === undefined || commandOf(argv)?.kind !== 'action') return;
+    await (await import('./pacemaker/publish-reason.js')).publishReason(reason, env);
+  },
   loadFailoverActions: () => Promise.all([import('./actions/start.js'), import('./actions/promote.js')]),
   monitorFallback: (env, why) =>
     reportErrors(async () => (await import('./actions/monitor/fallback.js')).monitorFallback(env, why)),

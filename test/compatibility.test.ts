@@ -165,6 +165,7 @@ test('the node attributes and the fencing constraint keep their names', () => {
     disk_check: 'kemari-check-vm1',
     clock: 'kemari-clock-vm1',
     endpoint: 'kemari-endpoint-vm1',
+    exit_reason: 'kemari-reason-vm1',
     last_failure: 'kemari-failure-vm1',
     forced_boot: 'kemari-forced-vm1',
     generation: 'kemari-generation-vm1',

@@ -46,7 +46,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
     'pacemaker',
     'common',
   ],
-  '.': ['cli', 'actions', 'common'],
+  '.': ['cli', 'actions', 'pacemaker', 'common'],
 };
 const source = join(dirname(fileURLToPath(import.meta.url)), '..', 'src');
 

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from '../common/clock.js';
-import { AgentError, messageOf } from '../common/error.js';
+import { AgentError, elide, messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { Environment, ResourcePaths } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
@@ -24,8 +24,8 @@ export async function awaitBoot(paths: ResourcePaths, env: Environment, deadline
       return;
     }
     if (monotonic() + limits.script_retry_ms >= deadline) {
-      const sick = `the guest did not come up in time: ${result.message}`.slice(
-        0,
+      const sick = elide(
+        `the guest did not come up in time: ${result.message}`,
         limits.health_message_characters,
       );
       await askSupervisor(paths.supervisor_socket, { command: 'health', sick }, limits.status_ms).catch(

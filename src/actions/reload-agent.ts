@@ -8,7 +8,7 @@ import { differingNames, textsOf } from '../pacemaker/parameter-texts.js';
 import { writeExitReason } from '../pacemaker/exit-reason.js';
 import { readParameters } from '../pacemaker/parameters.js';
 import { bounded } from '../common/bounded.js';
-import { messageOf, toAgentError } from '../common/error.js';
+import { elide, messageOf, toAgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { Environment, ResourcePaths } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
@@ -93,7 +93,7 @@ async function reloadOlderSupervisor(
   } catch (error) {
     why = `${messageOf(error)}: the previous values remain in effect`;
   }
-  await ask({ command: 'unheeded', why: why.slice(0, limits.health_message_characters) });
+  await ask({ command: 'unheeded', why: elide(why, limits.health_message_characters) });
   return why;
 }
 

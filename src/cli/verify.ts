@@ -31,7 +31,7 @@ export async function verifyCommand(given: VerifyArguments, env: Environment): P
   const equal = disks.every(({ differing_bytes }) => differing_bytes === 0);
   const verdict = equal
     ? `The copies on ${node} and ${peer} are equal.`
-    : `The copies on ${node} and ${peer} differ. Discard the damaged one with kemari invalidate.`;
+    : `The copies on ${node} and ${peer} differ. Back up the guest, then discard the damaged copy with kemari invalidate.`;
   const text = [...disks.flatMap(describe), verdict].join('\n');
   writeAll(1, `${given.json ? JSON.stringify({ resource, node, peer, equal, disks }) : text}\n`);
   return equal ? 0 : DIFFERENT;

@@ -49,6 +49,13 @@ export function quote(text: string): string {
   return text.length <= quoteMax ? text : `${text.slice(0, quoteMax)}… (${text.length} characters)`;
 }
 
+/** Limits the length of a message. It drops the middle, because a message starts with its cause and ends with its remedy. */
+export function elide(message: string, length: number): string {
+  const mark = ' [...] ';
+  const half = Math.floor((length - mark.length) / 2);
+  return message.length <= length ? message : message.slice(0, half) + mark + message.slice(-half);
+}
+
 /** The message of an Error, or any other thrown value as a string. */
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);

@@ -251,8 +251,10 @@ export const limits = {
   agent_reply_ms: 3_000,
   /** Consecutive unanswered requests after which the guest is reported as unhealthy. */
   agent_misses: 3,
-  /** Length of the reason in a node attribute. */
-  attribute_reason_characters: 300,
+  /** Length of a message in a node attribute or from another node. Only quoted external text can exceed it. */
+  message_characters: 4_096,
+  /** The publication of a long exit reason. It must fit in `action_margin_ms`. */
+  publish_reason_ms: 1_000,
   /** Time from the recovery of protection to the deletion of degraded monitor entries, and between further attempts. */
   degraded_settle_ms: 10_000,
   degraded_check_ms: 30_000,

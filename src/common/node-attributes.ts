@@ -36,6 +36,8 @@ export const NODE_ATTRIBUTES = {
   hazards: { name: 'kemari-hazards-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
   /** The time and the cause of the last engine or QEMU failure. A probe acknowledges it. */
   last_failure: { name: 'kemari-failure-RESOURCE', write: 'dampened', lifetime: 'node', is_restored: false },
+  /** The last exit reason that was too long for Pacemaker. See `pacemaker/exit-reason.ts`. */
+  exit_reason: { name: 'kemari-reason-RESOURCE', write: 'private', lifetime: 'node', is_restored: false },
   /** A summary of state.json, and what the node holds. See `state/attribute.ts`. */
   node_state: { name: 'kemari-RESOURCE-disk', write: 'private', lifetime: 'node', is_restored: true },
   /** Exists while a disk replica of the node is inconsistent. */

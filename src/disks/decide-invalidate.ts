@@ -63,7 +63,7 @@ export function decideInvalidate(evidence: InvalidateEvidence): InvalidateDecisi
   if (evidence.force) return { kind: 'allow', source: newest?.name };
   return refuse(
     newest
-      ? `the guest does not run on ${newest.name}, so its copy may be older: add --force to continue from it`
-      : `no node is known to have data of ${resource}: add --force to start from blank disks`,
+      ? `the guest does not run on ${newest.name}, so its copy may be older: start the guest and move it there, or add --force to continue from it`
+      : `no node is known to have data of ${resource}: check that the storage of each node is mounted, or add --force to start from blank disks`,
   );
 }

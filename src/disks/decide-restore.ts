@@ -61,7 +61,7 @@ export function whyBackupDiffers(
   force: boolean,
 ): string | undefined {
   if (backup.vm_uuid !== uuid && !force)
-    return `the backup belongs to VM ${backup.vm_uuid}, not ${uuid}: add --force to restore it anyway`;
+    return `the backup belongs to VM ${backup.vm_uuid}, not ${uuid}: choose a backup of this VM, or add --force to restore it anyway`;
   const names = (of: readonly Pick<NamedDisk, 'name'>[]) =>
     of
       .map(({ name }) => name)

@@ -4,7 +4,8 @@ import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
 import { execa } from 'execa';
 import * as v from 'valibot';
-import { AgentError, quote } from '../common/error.js';
+import { AgentError, elide, quote } from '../common/error.js';
+import { limits } from '../common/limits.js';
 import { parseLine } from '../common/message.js';
 import { shellWord } from '../common/shell-word.js';
 import type { Extent } from './compare-replicas.js';
@@ -52,7 +53,7 @@ export class DigestSource {
     const why = async () => {
       const { stderr, shortMessage } = await child;
       const cause = stderr.replace(/^(?:ocf-exit-reason:|kemari: )/, '') || (shortMessage ?? 'it exited');
-      return `${quote(cause)}; check that "${program} ${node} kemari --version" works, or use --rsh`;
+      return `${elide(cause, limits.message_characters)}; check that "${program} ${node} kemari --version" works, or use --rsh`;
     };
     return new DigestSource(node, [child.stdin, child.stdout], why, () => {
       child.stdin.end();

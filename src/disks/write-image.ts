@@ -39,7 +39,11 @@ export async function checkTarget(disk: NamedDisk, bytes: number): Promise<void>
   const target = nameOfSource(disk.source);
   const args = infoArguments(locationOf(disk));
   const result = await execa('qemu-img', args, { reject: false, timeout: limits.action_ms });
-  if (result.failed) throw failure(`failed to open ${target}; delete a damaged image to recreate it`, result);
+  if (result.failed)
+    throw failure(
+      `failed to open ${target}; if the image is damaged, rename it and repeat the restore`,
+      result,
+    );
   const size = v.parse(v.object({ 'virtual-size': v.number() }), JSON.parse(result.stdout))['virtual-size'];
   if (size < bytes)
     throw new AgentError('refused', `${target} has ${size} bytes, but the backup needs ${bytes}: grow it`);

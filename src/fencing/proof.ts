@@ -33,7 +33,7 @@ export function downReason(
 /** The operator's remedy when fencing does not complete. */
 export function manualConfirmation(nodes: readonly string[]): string {
   const commands = nodes.map((node) => `stonith_admin --confirm ${node}`);
-  return `only if it is powered off, run: ${commands.join(' or ')}`;
+  return `fence it, or only if it is off, run: ${commands.join(' or ')}`;
 }
 
 /** Returns why fencing is unreliable, unless `allow_unfenced` accepts that. Pure. */

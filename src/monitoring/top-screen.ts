@@ -60,11 +60,18 @@ function figure(value: number | undefined): string {
 /** The width of a line without its sparkline, plus the unused last column. */
 const TEXT_COLUMNS = 40;
 
+/** Breaks a text into indented lines, between words if possible. */
+function wrapped(text: string, columns: number): string[] {
+  const width = Math.max(columns - 3, 1);
+  const line = new RegExp(String.raw`(?! )(?:.{1,${width}}(?= |$)|.{${width}})`, 'g');
+  return [...printable(text).matchAll(line)].map(([part]) => `  ${part}`);
+}
+
 function block({ resource, protection, rates }: TopVm, { columns, has_unicode }: TopView): string[] {
   const { primary, reason, nodes } = protection;
   const lines = [
     headline(resource, protection),
-    `  ${reason ?? nodes.map(({ node, status }) => `${node}: ${status}`).join('   ')}`,
+    ...wrapped(reason ?? nodes.map(({ node, status }) => `${node}: ${status}`).join('   '), columns),
   ];
   if (!rates)
     return primary === null

@@ -1,6 +1,7 @@
 import { attributeName } from '../common/node-attributes.js';
 import { descendants, type Element } from '../common/xml.js';
 import { exitCode } from './exit-codes.js';
+import { mayBeShortened, wholeReason } from './exit-reason.js';
 import { INFINITY } from './resource-settings.js';
 
 export interface NodeStatus {
@@ -69,10 +70,31 @@ export interface ClusterStatus {
   readonly bans: readonly Ban[];
 }
 
+/** Captures the resource and the action. */
+const OPERATION_KEY = /^(.+?)(?::\d+)?_([a-z]+)_\d+$/;
+
+/**
+ * Completes the exit reasons that the agent has shortened for Pacemaker.
+ * @param query returns the values of a node attribute, by node
+ */
+export async function withWholeReasons(
+  status: ClusterStatus,
+  query: (name: string) => Promise<ReadonlyMap<string, string>>,
+): Promise<ClusterStatus> {
+  const complete = async (failure: FailedOperation): Promise<FailedOperation> => {
+    const { operation, node, exit_reason } = failure;
+    const vm = status.vms.find(({ id }) => id === OPERATION_KEY.exec(operation)?.[1]);
+    if (!vm || !mayBeShortened(exit_reason)) return failure;
+    const published = await query(attributeName('exit_reason', vm.id));
+    return { ...failure, exit_reason: wholeReason(exit_reason, node, published.get(node)) };
+  };
+  return { ...status, failures: await Promise.all(status.failures.map(complete)) };
+}
+
 /** The failed actions of a resource, with a line of text for each. A degraded result is not a failure. Pure. */
 export function failuresOf({ failures, attributes }: ClusterStatus, resource: string) {
   return failures.flatMap(({ operation, node, exit_code, exit_reason }) => {
-    const [, id, action] = /^(.+?)(?::\d+)?_([a-z]+)_\d+$/.exec(operation) ?? [];
+    const [, id, action] = OPERATION_KEY.exec(operation) ?? [];
     if (id !== resource || exit_code === exitCode.degraded_promoted) return [];
     // `crm_resource --fail` takes no reason. Pacemaker records it as a "Simulated failure" of asyncmon.
     const cause = attributes.find(

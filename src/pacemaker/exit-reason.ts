@@ -21,39 +21,61 @@ export function asciiText(text: string): string {
 /** EXIT_REASON_MAX_LEN of Pacemaker's services library. */
 const EXIT_REASON_BYTES = 128;
 
-/** The programs that messages tell the operator to run. Any other program counts if an option follows its name. */
-const PROGRAMS =
-  'kemari|pcs|crm\\w*|stonith_admin|corosync-\\w+|virsh|xl|qemu-img|rbd|cryptsetup|ovs-vsctl|ip|systemctl|modprobe|' +
-  'apt-get|dnf|zypper|chmod|chown|mkdir|cp|mv|rm';
-/** A command at the end of a text. Punctuation or a parenthesis after the command would show that it is complete. */
-const OPEN_COMMAND = new RegExp(
-  `(?<=^|[ (])(?:${PROGRAMS}|[\\w-]+(?= --?[a-z]))(?: (?!\\()\\S*[^\\s,;:.)])*$`,
-);
+/** Ends a shortened reason if it fits. Release 0.5.0 writes the same mark. */
+const OMISSION = ' ...';
+const POINTER = ' (see kemari doctor)';
+const MARKS = [OMISSION + POINTER, OMISSION];
+const CLAUSE_END = String.raw`[;:.] |, or |(?<![;:.,]) (?:\(|or )`;
 
-/** Shortens a text between two words, and never within a command. A partial command may do harm when it is run. */
-export function shorten(text: string, length: number): string {
-  if (text.length <= length) return text;
-  const end = text.lastIndexOf(' ', length);
-  if (end <= 0) return text.slice(0, length);
-  const nextWord = /^ [^ ,;:)]*/.exec(text.slice(end))?.[0].replace(/\.$/, '') ?? '';
-  const command = OPEN_COMMAND.exec(text.slice(0, end) + nextWord);
-  const kept = text.slice(0, Math.min(command?.index ?? end, end)).replace(/[ ,;:(]+$/, '');
-  return `${kept} ...`.length <= length ? `${kept} ...` : kept;
+/**
+ * The form of a reason that Pacemaker stores whole. A long reason loses whole clauses, because half a remedy may do harm.
+ * Only a first clause, which is the cause, is cut between words.
+ */
+export function storedReason(reason: string): string {
+  const text = cibText(reason);
+  if (text.length <= EXIT_REASON_BYTES) return text;
+  const before = (boundary: string) =>
+    new RegExp(`^.{1,${EXIT_REASON_BYTES}}(?=${boundary})`).exec(text)?.[0];
+  const kept = before(CLAUSE_END) ?? before(' ') ?? text.slice(0, EXIT_REASON_BYTES);
+  return kept + (MARKS.find((mark) => kept.length + mark.length <= EXIT_REASON_BYTES) ?? '');
+}
+
+const isMarked = (stored: string): boolean => MARKS.some((mark) => stored.endsWith(mark));
+
+export function mayBeShortened(stored: string): boolean {
+  return isMarked(stored) || stored.length + OMISSION.length > EXIT_REASON_BYTES;
+}
+
+/** Replaces a shortened reason with the text that its node has published, unless that text is of another failure. */
+export function wholeReason(stored: string, node: string, published: string | undefined): string {
+  if (published !== undefined && storedReason(published) === stored) return published;
+  if (!isMarked(stored)) return stored;
+  return `${stored.replace(POINTER, '')} (Pacemaker's log on ${node} has the whole text)`;
+}
+
+/** Pacemaker displays `<` as `&lt;`, so angle brackets become square brackets. */
+function cibText(reason: string): string {
+  return asciiText(oneLine(reason)).replaceAll('<', '[').replaceAll('>', ']');
 }
 
 /**
- * Formats an OCF 1.1 exit reason. Pacemaker displays `<` as `&lt;`, so angle brackets become square brackets.
- *
- * Pacemaker stores the last exit reason of an action, and cuts it at any byte. A long reason is therefore followed by a
- * shortened one. The first remains for Pacemaker's log, for pcs and for manual calls.
+ * Formats an OCF 1.1 exit reason. Pacemaker stores the last exit reason of an action, and cuts it at any byte. A long reason is
+ * therefore followed by a shortened one. The first remains for Pacemaker's log, for pcs and for manual calls.
  */
 export function exitReasonLine(reason: string): string {
-  const whole = asciiText(oneLine(reason)).replaceAll('<', '[').replaceAll('>', ']');
-  return [...new Set([whole, shorten(whole, EXIT_REASON_BYTES)])]
+  return [...new Set([cibText(reason), storedReason(reason)])]
     .map((one) => `ocf-exit-reason:${one}\n`)
     .join('');
 }
 
+let written = '';
+
 export function writeExitReason(reason: string): void {
+  written = cibText(reason);
   writeAll(2, exitReasonLine(reason));
+}
+
+/** The last reason that this bundle has written, if Pacemaker cannot store all of it. */
+export function overlongReason(): string | undefined {
+  return written.length > EXIT_REASON_BYTES ? written : undefined;
 }

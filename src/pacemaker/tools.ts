@@ -3,7 +3,7 @@ import { AgentError, quote } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { descendants, type Element } from '../common/xml.js';
 import { parseCib } from './cib.js';
-import { readClusterStatus, type ClusterStatus } from './cluster-status.js';
+import { readClusterStatus, withWholeReasons, type ClusterStatus } from './cluster-status.js';
 import { lastFencings, type FencingRecord } from './fencing-history.js';
 import { ToolTimeoutError } from './growing-timeout.js';
 
@@ -111,7 +111,7 @@ export async function clusterStatus(): Promise<ClusterStatus> {
     limits.cib_bytes,
     limits.whole_cib_ms,
   );
-  return readClusterStatus(parseCib(output, 'crm_mon'));
+  return await withWholeReasons(readClusterStatus(parseCib(output, 'crm_mon')), queryAttributes);
 }
 
 /** Corosync's runtime configuration, one key per line. @throws AgentError if Corosync does not answer */
@@ -170,8 +170,13 @@ export async function setDampenedAttribute(name: string, node: string, value: st
 }
 
 /** Sets a private attribute. It is not written to the CIB, so a change does not abort a transition. */
-export async function setPrivateAttribute(name: string, node: string, value: string): Promise<void> {
-  await tool('attrd_updater', ['-p', '-n', name, '-N', node, '-U', value]);
+export async function setPrivateAttribute(
+  name: string,
+  node: string,
+  value: string,
+  timeout_ms?: number,
+): Promise<void> {
+  await tool('attrd_updater', ['-p', '-n', name, '-N', node, '-U', value], limits.cib_bytes, timeout_ms);
 }
 
 /** Also succeeds if the attribute does not exist. */

@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { execa } from 'execa';
 import * as v from 'valibot';
+import { elide } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { Environment } from '../common/paths.js';
 import { printable } from '../common/printable.js';
@@ -49,7 +50,7 @@ export function syslogLine(json: string): string | undefined {
   if (!parsed.success || summary === undefined) return undefined;
   const { level, resource } = parsed.output;
   const priority = PRIORITY[level >= ERROR ? 'error' : level >= WARN ? 'warning' : 'notice'];
-  return `<${priority}>${resource}: ${printable(summary).slice(0, limits.syslog_line_characters)}\n`;
+  return `<${priority}>${resource}: ${elide(printable(summary), limits.syslog_line_characters)}\n`;
 }
 
 /** Node.js has no Unix datagram sockets, so logger(1) sends the lines. Batching keeps it out of a failover. */

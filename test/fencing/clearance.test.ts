@@ -140,7 +140,7 @@ test('a cold start requires a constraint for this node, engine and generation', 
   const others = new Map([['n2', { ...emptyPeer, state_lost: true }]]);
   expect(boot({ cluster: cluster({ constraint: constraintOf('n2', NEXT) }), others })).toMatchObject({
     kind: 'refuse',
-    reason: expect.stringContaining('n2 has claimed the guest but lost its state.json') as string,
+    reason: expect.stringContaining('n2 has lost its state.json') as string,
   });
   // An unreadable CIB may contain a constraint.
   expect(boot({ cluster: undefined }).kind).toBe('retry');

@@ -40,7 +40,7 @@ test('a sparkline scales from zero and keeps the newest values', () => {
 
 const protection: Protection = {
   ...{ protected: false, state: 'frozen', since_ms: 0, primary: 'n1', nodes: [] },
-  ...{ reason: 'a long reason '.repeat(20), next_step: null },
+  ...{ reason: 'a long reason '.repeat(5), next_step: null },
 };
 
 function view(count: number, change: Partial<TopView> = {}): TopView {
@@ -73,4 +73,10 @@ test('three VMs fit 80x24, and further VMs are reached by scrolling', () => {
 
 test('a terminal without UTF-8 gets ASCII', () => {
   expect(topScreen(view(1, { has_unicode: false })).join('')).toMatch(/^[ -~]+$/);
+});
+
+test('a long reason is wrapped, so that its remedy stays visible', () => {
+  const reason = `${'a long reason '.repeat(20)}has a remedy`;
+  const vms = [{ resource: 'vm1', protection: { ...protection, reason }, rates: undefined }];
+  expect(topScreen(view(1, { vms })).join('').replaceAll('  ', ' ')).toContain(reason);
 });

@@ -19,6 +19,7 @@ test.each([
   ['create it (', 'truncate -s 512M /var/lib/images/vm1.img', ')'],
   ['only if it is powered off, run: ', 'stonith_admin --confirm node-b.example.com', ''],
   ['run ', 'pcs resource ban vm1-clone n2 && kemari invalidate vm1', ', then wait'],
+  ['see the manual, or ', 'delete /var/lib/kemari/vm1/failover.journal to boot without its writes', ''],
   ['run ', 'apt-get install qemu-utils', ' (it is missing)'],
   ['', "pcs resource update vm1 sync_address='n1:10.0.0.1;n2:10.0.0.2'", '; then wait'],
 ])('Pacemaker stores "%s%s" whole or not at all', (before, command, after) => {
@@ -28,15 +29,15 @@ test.each([
     const head = `${cause}: ${before}${command}`;
     const kept = stored(`${head}${after}`);
     expect(kept).toContain(cause);
-    if (head.length < 128) expect(kept).toContain(command);
+    if (head.length + after.length <= 128) expect(kept).toContain(command);
     else if (kept.includes(program)) expect(kept).toContain(command);
   }
 });
 
-test('a long reason stays whole in the log, and Pacemaker stores its first words', () => {
+test('a long reason stays whole in the log, and Pacemaker stores its first clauses', () => {
   const reason = `the script failed: ${'unreachable '.repeat(20)}guest`;
   expect(exitReasonLine(reason)).toContain(`ocf-exit-reason:${reason}\n`);
-  expect(stored(reason)).toBe(`the script failed: ${'unreachable '.repeat(8)}unreachable`);
-  expect(stored(`the script failed: ${'x'.repeat(200)}`)).toBe('the script failed ...');
+  expect(stored(reason)).toBe('the script failed ... (see kemari doctor)');
+  expect(stored('unreachable '.repeat(20))).toBe(`${'unreachable '.repeat(10)}...`);
   expect(stored('x'.repeat(200))).toBe('x'.repeat(128));
 });

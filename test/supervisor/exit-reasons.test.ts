@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import type { EngineStatus } from '../../src/engine/messages.js';
 import { decide } from '../../src/fencing/decide.js';
-import { shorten } from '../../src/pacemaker/exit-reason.js';
+import { storedReason } from '../../src/pacemaker/exit-reason.js';
 import { CONSTRAINT_REMEDY } from '../../src/pacemaker/fencing-constraint.js';
 import { clearColdStart, clearHotPromotion } from '../../src/fencing/promotion/clearance.js';
 import type { Evidence } from '../../src/fencing/evidence.js';
@@ -23,7 +23,6 @@ const NEXT = GENERATION + 1;
 const MANUAL = 'see docs/troubleshooting.md';
 const FORCE = `kemari force-boot ${RESOURCE} on the node to keep`;
 
-const truncate = (reason: string) => shorten(reason, 128);
 const reasonOf = ({ kind, reason }: { readonly kind: string; readonly reason?: string }) => reason ?? kind;
 
 const persisted = { generation: GENERATION, owner: PEER, outdated_through: 0, writable: true };
@@ -69,7 +68,7 @@ const outdated = { ...persistentState(GENERATION, PEER, 'outdated'), outdated_th
 const survivors = [4194301, 4194302, 4194303].map((pid) => ({ pid, start_time: 1 }));
 
 test.each<[cause: string, remedy: string, reason: string]>([
-  ['is not fenced or demoted', `powered off, run: stonith_admin --confirm ${PEER}`, hot({})],
+  ['is not fenced or demoted', `is off, run: stonith_admin --confirm ${PEER}`, hot({})],
   ['may still run', 'start that node or fix fencing', hot(cib({ fencing: false }))],
   ['is offline', 'start that node or fix fencing', cold(cib({ non_power_agent: 'fence_scsi' }))],
   ['no complete replica', 'wait for the initial sync', hot({ engine: undefined })],
@@ -131,8 +130,8 @@ test.each<[cause: string, remedy: string, reason: string]>([
   ['outlived SIGKILL', 'the node must be fenced', survivorError(RESOURCE, survivors).message],
   ['writes may be pending', 'the node must be fenced', lateWritesError(RESOURCE).message],
 ])('"%s" and "%s" fit in an exit reason', (cause, remedy, reason) => {
-  expect(truncate(reason)).toContain(cause);
-  expect(truncate(reason)).toContain(remedy);
+  expect(storedReason(reason)).toContain(cause);
+  expect(storedReason(reason)).toContain(remedy);
 });
 
 test('the refusal of a switchover to a lost node fits in an exit reason', async () => {

@@ -1,5 +1,5 @@
 import { monotonic } from '../../common/clock.js';
-import { AgentError, messageOf } from '../../common/error.js';
+import { AgentError, elide, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { Environment, ResourcePaths } from '../../common/paths.js';
 import { writeAll } from '../../common/write-all.js';
@@ -105,7 +105,7 @@ async function reportHealth({ env, paths }: CheckContext, sick: string | null): 
   if (!isRecurring(env) || NO_RESTART.includes(env['OCF_RESKEY_CRM_meta_on_fail'])) return;
   const request = {
     command: 'health',
-    sick: sick?.slice(0, limits.health_message_characters) ?? null,
+    sick: sick && elide(sick, limits.health_message_characters),
   } as const;
   await askSupervisor(paths.supervisor_socket, request, limits.status_ms).catch((error: unknown) => {
     writeAll(2, `failed to report the guest's health to the supervisor: ${messageOf(error)}\n`);

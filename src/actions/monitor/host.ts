@@ -1,5 +1,5 @@
 import { limits } from '../../common/limits.js';
-import { messageOf } from '../../common/error.js';
+import { elide, messageOf } from '../../common/error.js';
 import { runRoot, type Environment, type ResourcePaths } from '../../common/paths.js';
 import { writeAll } from '../../common/write-all.js';
 import { hostHealthWarning } from '../../host/health-warning.js';
@@ -23,7 +23,7 @@ export async function checkHostHealth(
   if (trouble === undefined || (trouble === null && indicators.failing_disks === undefined)) return;
   const request = {
     command: 'host',
-    trouble: trouble?.slice(0, limits.health_message_characters) ?? null,
+    trouble: trouble && elide(trouble, limits.health_message_characters),
   } as const;
   await askSupervisor(paths.supervisor_socket, request, limits.status_ms).catch((error: unknown) => {
     writeAll(2, `failed to report the host's health to the supervisor: ${messageOf(error)}\n`);

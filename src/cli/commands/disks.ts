@@ -54,13 +54,16 @@ export const diskCommands: readonly Command[] = [
     name: 'restore',
     summary: 'Overwrite the disks of a stopped VM with a backup',
     description:
-      'Overwrite the writable disks, the UEFI variables and the TPM state of a stopped VM with a backup. The command first verifies the checksums, also of the earlier backups that an incremental backup needs. The guest next boots on this node, and the other node receives a full copy of each replicated disk. The domain XML stays unchanged.',
+      'Overwrite the writable disks, the UEFI variables and the TPM state of a stopped VM with a backup. All writes since that backup are lost. The command first verifies the checksums, also of the earlier backups that an incremental backup needs. The guest next boots on this node, and the other node receives a full copy of each replicated disk. The domain XML stays unchanged.',
     kind: 'operator',
     arguments: [
       { name: 'resource', required: true, summary: 'Resource that is stopped on all nodes' },
       { name: 'directory', required: true, summary: 'Directory written by kemari backup' },
     ],
-    switches: [{ name: 'force', summary: 'Accept the backup of a VM with another UUID' }, json],
+    switches: [
+      { name: 'force', summary: 'Accept the backup of a VM with another UUID. The data of this VM is lost' },
+      json,
+    ],
     examples: [['kemari restore vm1 /backup/vm1-monday', 'Run after pcs resource disable vm1-clone --wait']],
     codes: [
       [0, 'The disks are restored.'],
@@ -114,10 +117,17 @@ export const diskCommands: readonly Command[] = [
     name: 'invalidate',
     summary: "Discard this node's copy of the replicated disks",
     description:
-      "Discard this node's copy of the replicated disks, so that it receives a full copy from the other node. The resource must be stopped on this node, unless the node has refused to overwrite unknown data. In that case the command discards only that data. The command refuses to discard the only copy.",
+      "Discard this node's copy of the replicated disks, so that it receives a full copy from the other node. Data that only this copy has is lost. The resource must be stopped on this node, unless the node has refused to overwrite unknown data. In that case the command discards only that data. The command refuses to discard the only copy.",
     kind: 'operator',
     arguments: [{ name: 'resource', required: true, summary: 'Resource whose local copy to discard' }],
-    switches: [{ name: 'force', summary: 'Continue although the guest does not run on another node' }, json],
+    switches: [
+      {
+        name: 'force',
+        summary:
+          'Continue although the guest does not run on another node. The other copy may be older, and the newer writes are then lost',
+      },
+      json,
+    ],
     examples: [['kemari invalidate vm1', 'Run after pcs resource ban vm1-clone NODE --wait']],
     codes: [
       [0, 'The copy is discarded.'],

@@ -5,7 +5,7 @@ export const drillCommand: Command = {
   name: 'drill',
   summary: 'Test a failover of a protected VM',
   description:
-    'Kill the engine and QEMU on the primary, so that the guest fails over. Report whether the guest kept running, its network gap, and the time until it was protected again. The drill refuses unless all affected VMs pass kemari status --check. It removes the failure records that it has caused.',
+    'Kill the engine and QEMU on the primary, so that the guest fails over. Report whether the guest kept running, its network gap, and the time until it was protected again. The drill refuses unless all affected VMs pass kemari status --check. If the failover fails, the guest loses unsaved data. The drill removes the failure records that it has caused.',
   kind: 'operator',
   arguments: [{ name: 'resource', required: true, summary: 'Resource to fail over' }],
   options: [
@@ -18,7 +18,11 @@ export const drillCommand: Command = {
     { name: 'rsh', value: 'COMMAND', summary: 'Remote shell that reaches the other nodes (default: ssh)' },
   ],
   switches: [
-    { name: 'fence', summary: "Fence the primary's node instead. Run this form on another node" },
+    {
+      name: 'fence',
+      summary:
+        "Fence the primary's node instead. Other services on that node lose unsaved data. Run this form on another node",
+    },
     { name: 'yes', summary: 'Do not ask for confirmation' },
     { name: 'json', summary: 'Print one JSON object' },
   ],

@@ -32,8 +32,16 @@ export const recoveryCommands: readonly Command[] = [
     kind: 'operator',
     arguments: [{ name: 'resource', required: true, summary: 'Resource that waits on this node' }],
     switches: [
-      { name: 'force', summary: 'Disarm even if the witness has granted the guest to the other node' },
-      { name: 'cold-boot', summary: "Discard the replica, and boot the guest from this node's disks" },
+      {
+        name: 'force',
+        summary:
+          'Disarm even if the witness has granted the guest to the other node. What the guest did there is lost',
+      },
+      {
+        name: 'cold-boot',
+        summary:
+          "Discard the replica, and boot the guest from this node's disks. The guest loses unsaved data",
+      },
     ],
     examples: [
       ['kemari disarm vm1', 'Run on the surviving node'],
@@ -57,7 +65,7 @@ export const recoveryCommands: readonly Command[] = [
     name: 'force-boot',
     summary: "Boot the guest from this node's disks",
     description:
-      "Declare this node's disks the newest, so that Pacemaker boots the guest here. Use it if a node is lost, or if the nodes have different data at the first start. Every absent node must be fenced or confirmed off. The command prints what the guest may lose. A returning node that may have newer writes keeps its disks until you run kemari invalidate there.",
+      "Declare this node's disks the newest, so that Pacemaker boots the guest here. Use it if a node is lost, or if the nodes have different data at the first start. Every absent node must be fenced or confirmed off. The guest loses the writes that only other nodes have, so run --dry-run first. After a choice between different data, the initial sync overwrites the other nodes' disks. A returning node that may have newer writes keeps its disks until you run kemari invalidate there.",
     kind: 'operator',
     arguments: [{ name: 'resource', required: true, summary: 'Resource whose guest runs on no node' }],
     switches: [

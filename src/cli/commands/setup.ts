@@ -12,7 +12,7 @@ export const setupCommands: readonly Command[] = [
     ],
     switches: [
       { name: 'witness', summary: 'Generate the witness key instead of the sync key' },
-      { name: 'force', summary: 'Overwrite an existing key' },
+      { name: 'force', summary: 'Overwrite an existing key. The old key is lost' },
       { name: 'json', summary: 'Print one JSON object' },
     ],
     examples: [
@@ -128,7 +128,8 @@ export const setupCommands: readonly Command[] = [
       {
         name: 'drop',
         value: 'KIND[,KIND]',
-        summary: 'Remove a feature, such as hostdev or tpm. Each refusal names its kind. Repeatable.',
+        summary:
+          'Remove a feature, such as hostdev or tpm. Each refusal names its kind. A guest without its TPM loses the keys that are stored there. Repeatable.',
       },
     ],
     switches: [
@@ -136,7 +137,7 @@ export const setupCommands: readonly Command[] = [
         name: 'allow-qemu-commandline',
         summary: 'Accept <qemu:commandline>, as allow_qemu_commandline=true does',
       },
-      { name: 'force', summary: 'Overwrite an existing file' },
+      { name: 'force', summary: 'Overwrite an existing file. Your edits of that file are lost' },
       { name: 'verbose', summary: 'Also list the minor notices' },
     ],
     examples: [
@@ -168,7 +169,8 @@ export const setupCommands: readonly Command[] = [
       { name: 'apply', summary: 'Make the changes on the running cluster, and print how to undo them' },
       {
         name: 'failover-journal',
-        summary: 'Also let guests with shared disks resume before the fencing ends',
+        summary:
+          'Also let guests with shared disks resume before the fencing ends. Confirmed writes are lost if the new primary is destroyed before it has merged its journal',
       },
       { name: 'json', summary: 'Print one JSON object' },
     ],

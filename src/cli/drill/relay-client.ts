@@ -3,7 +3,8 @@ import { createInterface } from 'node:readline';
 import type { Writable } from 'node:stream';
 import { execa } from 'execa';
 import * as v from 'valibot';
-import { AgentError, quote } from '../../common/error.js';
+import { AgentError, elide, quote } from '../../common/error.js';
+import { limits } from '../../common/limits.js';
 import { parseLine } from '../../common/message.js';
 import { selfCommand } from '../../common/self-command.js';
 import type { RemoteShell } from '../rsh-option.js';
@@ -29,8 +30,9 @@ export class RelayClient {
     this.#replies = lines[Symbol.asyncIterator]();
     this.#whyClosed = async () => {
       const { stderr, shortMessage } = await child;
-      const cause = quote(
+      const cause = elide(
         stderr.replace(/^(?:ocf-exit-reason:|kemari: )/, '') || (shortMessage ?? 'it exited'),
+        limits.message_characters,
       );
       if (!rsh) return cause;
       return `${cause}; check that "${rsh.join(' ')} ${node} kemari drill --help" works, or use --rsh`;

@@ -163,7 +163,7 @@ export function clearColdStart(evidence: Evidence, resource: string, generation:
       return { kind: 'refuse', reason };
     }
     if (evidence.others.get(constraint.owner)?.state_lost === true) {
-      const reason = `${constraint.owner} has claimed the guest but lost its state.json: run kemari force-boot ${resource} on the node to keep`;
+      const reason = `${constraint.owner} has lost its state.json: save its disks, then run kemari force-boot ${resource} on the node to keep`;
       return { kind: 'refuse', reason };
     }
     return {

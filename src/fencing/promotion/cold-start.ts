@@ -65,7 +65,8 @@ function whyDataMayBeLost(evidence: NodeEvidence, resource: string): string | un
   const { me, durable, peer_disks, boot } = evidence;
   if (mayLackTheGuest(evidence)) {
     const others = [...peer_disks].filter(([, one]) => one?.sync !== 'blank').map(([peer]) => peer);
-    const remedy = durable.sync === 'none' ? 'start it there first' : 'run kemari force-boot there';
+    const remedy =
+      durable.sync === 'none' ? 'start it there first' : 'save both copies, then run kemari force-boot there';
     return `the local disks are blank, and ${others.join(' and ')} may have the guest's data: ${remedy}`;
   }
   if (durable.journal !== undefined && judgeJournal(durable.journal, peer_disks) === 'unproven')
@@ -94,7 +95,7 @@ function whyNotProvenNewest({ me, durable, peer_disks }: NodeEvidence, resource:
 }
 
 function needsChoice(node: string, resource: string): string {
-  return `the disks on ${node} may be newer: run kemari force-boot ${resource} on the node to keep`;
+  return `the disks on ${node} may be newer: save them, then run kemari force-boot ${resource} on the node to keep`;
 }
 
 /** Finds a peer whose unfinished restore has left the shared disks inconsistent. A later restore supersedes it. */

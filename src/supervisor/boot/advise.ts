@@ -36,7 +36,7 @@ export function advise(evidence: AdviceEvidence): Advice | undefined {
     const clone = `${resource}-clone`;
     return {
       reason: `${me} keeps its disks, because they may have writes that the force-booted copy on ${kept_from} lacks`,
-      next_step: `to discard them, run on ${me}: pcs resource ban ${clone} ${me} && crm_resource --wait && kemari invalidate ${resource} && pcs resource clear ${clone} ${me}`,
+      next_step: `save what you need from them; then, to discard them, run on ${me}: pcs resource ban ${clone} ${me} && crm_resource --wait && kemari invalidate ${resource} && pcs resource clear ${clone} ${me}`,
     };
   }
   const [holder, held] =
@@ -67,6 +67,10 @@ function adviseOnAddress({ me, missing_address }: AdviceEvidence): Advice | unde
   };
 }
 
+function chooseCopy(resource: string): string {
+  return `save what you need from the other copies; then, on the node whose data you want to keep, run: kemari force-boot ${resource}`;
+}
+
 function adviseChoice({ resource, me, peer_disks, candidates }: AdviceEvidence): Advice | undefined {
   const own = candidates.get(me) ?? [];
   const all = [...candidates.values()];
@@ -85,7 +89,7 @@ function adviseChoice({ resource, me, peer_disks, candidates }: AdviceEvidence):
   const isComparing = all.some(
     (other) => other !== own && needsDigests(own, other) && (lacksDigests(own) || lacksDigests(other)),
   );
-  const choose = `on the node whose data you want to keep, run: kemari force-boot ${resource}`;
+  const choose = chooseCopy(resource);
   const listed = describeCandidates(candidates);
   return isComparing
     ? {
@@ -107,7 +111,7 @@ function adviseOnState({
   if (lost !== undefined)
     return {
       reason: `${lost} has disk data but no state.json, so its data may be newer than that on ${me}`,
-      next_step: `on the node whose data you want to keep, run: kemari force-boot ${resource}`,
+      next_step: chooseCopy(resource),
     };
   if (peers.some(([, one]) => one && isNewer(one, durable, me))) return undefined;
   if (replaced_disk !== undefined)

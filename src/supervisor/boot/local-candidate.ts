@@ -66,7 +66,7 @@ export class LocalCandidate {
         const { resource } = this.#paths;
         this.#log.error(
           { error: messageOf(error) },
-          `failed to read the disks for the comparison: choose a copy with kemari force-boot ${resource}`,
+          `failed to read the disks for the comparison: check the storage and restart the resource, or choose a copy with kemari force-boot ${resource}`,
         );
       },
     );

@@ -1,10 +1,11 @@
 // The condition of one instance, and its encoding in the protection attribute: `CONDITION[ since TIME][: REASON]`.
 import * as v from 'valibot';
+import { elide } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { printable } from '../../common/printable.js';
 import { asProblem, optionalCause, type Problem } from '../../common/reason-code.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
-import { asciiText, shorten } from '../../pacemaker/exit-reason.js';
+import { asciiText } from '../../pacemaker/exit-reason.js';
 import { formatTimestamp } from './status-attribute.js';
 import { deriveProtection, primaryConditions } from './protection.js';
 
@@ -131,7 +132,7 @@ function kindOf({ name }: Condition): string {
 
 /** Makes external text safe and short enough for a node attribute. */
 export function attributeText(text: string): string {
-  return shorten(asciiText(printable(text)), limits.attribute_reason_characters);
+  return elide(asciiText(printable(text)), limits.message_characters);
 }
 
 export function formatCondition({ name, since_ms, reason }: DatedCondition): string {

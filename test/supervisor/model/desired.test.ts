@@ -53,6 +53,7 @@ test('a guest that may outlive its engine keeps the role of a primary', () => {
 test('every attribute is derived, except the messages and the one that all VMs share', () => {
   const derived = Object.keys(desiredAttributes(model('protected'), null, 1));
   expect(Object.keys(NODE_ATTRIBUTES).filter((key) => !derived.includes(key))).toEqual([
+    'exit_reason',
     'endpoint',
     'outdate_request',
     'outdated',

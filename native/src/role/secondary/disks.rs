@@ -183,7 +183,9 @@ pub fn explain<P: Ports>(engine: &Engine<P>, error: &WritebackError) -> String {
     let (node, resource) = (&engine.spec.node, &engine.spec.resource);
     match error {
         WritebackError::Foreign { .. } => {
-            format!("{error}; to overwrite it, run on {node}: kemari invalidate {resource}")
+            format!(
+                "{error}; check the path and save that data; then, to overwrite it, run on {node}: kemari invalidate {resource}"
+            )
         }
         _ => report::chain(error),
     }
