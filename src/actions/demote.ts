@@ -10,6 +10,7 @@ import { askSupervisor } from '../supervisor/client/client.js';
 import { readProcessRecord } from '../state/process-record.js';
 import { destroyOrphanedDomains, noRunDirError, isEngineAlive } from './orphans.js';
 import { killHungSupervisor, ensureSupervisor } from '../supervisor/client/await-supervisor.js';
+import { restoreSettings } from './complete-settings.js';
 import { contextOf, wasStarted } from './context.js';
 import { isForced } from './force-stop.js';
 import { withShutdownMode } from './shutdown-mode.js';
@@ -42,6 +43,8 @@ export async function demote(given: Environment): Promise<number> {
     await ensureSupervisor(paths, env, deadline - monotonic());
     await requestDemote(env, paths, deadline);
   }
+  // Pacemaker demotes a primary before it stops it. A deleted setting may be its only reason for both.
+  await restoreSettings(env, deadline);
   return exitCode.ok;
 }
 

@@ -18,10 +18,20 @@ export const COLD_BOOT_VARIABLES = ['config', 'disk_mode', 'tracker', 'allow_qem
   (name) => `OCF_RESKEY_${name}`,
 );
 
-/** This action adds to the failover time, so it sends the request before doing any other work. */
 export async function promote(env: Environment): Promise<number> {
-  const { paths } = contextOf(env);
   const deadline = monotonic() + actionBudget(env);
+  try {
+    return await promoteInstance(env, deadline);
+  } catch (error) {
+    // Without on-fail=demote, Pacemaker would stop what may be the last copy of the guest.
+    await (await import('./complete-settings.js')).restoreSettings(env, deadline);
+    throw error;
+  }
+}
+
+/** This action adds to the failover time, so it sends the request before doing any other work. */
+async function promoteInstance(env: Environment, deadline: number): Promise<number> {
+  const { paths } = contextOf(env);
   if (existsSync(paths.deferred_start))
     await (await import('./deferred-start.js')).awaitDeferredStart(paths, deadline);
   if (!wasStarted(paths)) {

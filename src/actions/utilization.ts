@@ -1,21 +1,17 @@
 import { messageOf } from '../common/error.js';
 import { writeAll } from '../common/write-all.js';
-import type { Vm } from '../domain/vm.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
 import { setUtilization } from '../pacemaker/tools.js';
+import { wantedUtilization, type GuestSize } from '../pacemaker/utilization.js';
 
 /** Sets the utilization attributes of the resource. Failures are only logged. */
 export async function publishUtilization(
   resource: string,
-  vm: Pick<Vm, 'vcpus' | 'memory_mib'>,
+  vm: GuestSize,
   values: ParameterValues,
 ): Promise<void> {
-  const wanted = [
-    ...(values.autoset_utilization_cpu ? [['cpu', vm.vcpus] as const] : []),
-    ...(values.autoset_utilization_hv_memory ? [['hv_memory', vm.memory_mib] as const] : []),
-  ];
-  for (const [name, value] of wanted) {
-    await setUtilization(resource, name, String(value)).catch((error: unknown) => {
+  for (const [name, value] of wantedUtilization(vm, (parameter) => values[parameter])) {
+    await setUtilization(resource, name, value).catch((error: unknown) => {
       writeAll(2, `failed to set the utilization attribute ${name} of ${resource}: ${messageOf(error)}\n`);
     });
   }

@@ -11,6 +11,7 @@ import {
 import { isDcOlderThan } from './dc-version.js';
 import { CONSTRAINT_REMEDY, constraintId, parseConstraint } from './fencing-constraint.js';
 import { resourceNames } from './parameter-kinds.js';
+import { addedSettings } from './production-settings.js';
 import { INFINITY, parseScore, type ResourceSettings } from './resource-settings.js';
 import { idOf, pairsOf, vmResources } from './resources.js';
 
@@ -111,7 +112,8 @@ function stickinessOf(vm: ResourceSettings): number {
  */
 function isPaired(cib: Element, vm: ResourceSettings, clone: Element): boolean {
   const pairs = (one: Colocation) => one.score === INFINITY && !one.is_promoted_role && isOnEachNode(one);
-  return isYes(vm.cloneMeta('interleave')) && colocationsOf(cib, clone).some(pairs);
+  // The agent is about to add a missing interleave.
+  return isYes(vm.cloneMeta('interleave') ?? 'true') && colocationsOf(cib, clone).some(pairs);
 }
 
 /** @param score the promotion score that adds to the stickiness */
@@ -189,12 +191,17 @@ function fencingConstraintHazards(cib: Element, { id }: ResourceSettings): Hazar
 /**
  * Whether a constraint could outweigh the usual promotion score of a node that has the only copy of the guest. Low
  * stickiness counts even without a constraint, because the operator may add one just before a node rejoins.
+ * The agent's own stickiness is no defence against a preference, because a push deletes it.
  */
 export function canOutweighSoleCopy(cib: Element, vm: ResourceSettings): boolean {
-  if (vm.path.length === 0) return false;
-  const hasLowStickiness =
-    stickinessOf(vm) < INFINITY && (vm.has_spare_nodes || vm.meta('resource-stickiness') !== undefined);
-  return hasLowStickiness || hasPromotedConstraint(cib, vm);
+  const [clone] = vm.path;
+  if (!clone) return false;
+  if (hasPromotedConstraint(cib, vm)) return true;
+  if (vm.meta('resource-stickiness') !== undefined && stickinessOf(vm) < INFINITY) return true;
+  const isDeclared = stickinessOf(vm) === INFINITY && !addedSettings(vm).includes('resource-stickiness');
+  // A default replaces the agent's stickiness.
+  const mayBeLow = vm.has_spare_nodes || vm.resourceDefault('resource-stickiness') !== undefined;
+  return !isDeclared && (mayBeLow || preferencesOf(cib, clone).length > 0);
 }
 
 /** Whether a preference or a colocation could make Pacemaker promote another node. */

@@ -79,17 +79,39 @@ function metaAttributesXml(clone: Element, pairs: readonly (readonly [string, st
   return `<meta_attributes id="${set ? idOf(set) : pairId(idOf(clone), 'meta')}">${content.join('')}</meta_attributes>`;
 }
 
-/** The XPaths of the added pairs that would hide a default, or a stickiness that no longer suits the clone. */
-function obsoletePairs({ path: [clone], has_spare_nodes, resourceDefault }: ResourceSettings): string[] {
+/** The clone's pairs that the agent has added, unless the operator has changed their values. */
+function addedPairs({ path: [clone] }: ResourceSettings): { id: string; name: string; value: string }[] {
   if (!clone) return [];
-  return Object.entries(CLONE_SETTINGS).flatMap(([name, value]) => {
-    const id = pairId(idOf(clone), name);
-    const isOwn = descendants(clone, 'nvpair').some(
-      (pair) => idOf(pair) === id && pair.attributes.get('value') === value,
+  return Object.entries(CLONE_SETTINGS)
+    .map(([name, value]) => ({ id: pairId(idOf(clone), name), name, value }))
+    .filter(({ id, value }) =>
+      descendants(clone, 'nvpair').some(
+        (pair) => idOf(pair) === id && pair.attributes.get('value') === value,
+      ),
     );
-    const isObsolete = resourceDefault(name) !== undefined || (name === STICKINESS && has_spare_nodes);
-    return isOwn && isObsolete ? `//nvpair[@id='${id}' and @value='${value}']` : [];
-  });
+}
+
+function operationsWithAddedOnFail({ path }: ResourceSettings): Element[] {
+  return path
+    .slice(-1)
+    .flatMap((primitive) => descendants(primitive, 'op'))
+    .filter((op) => op.attributes.get(ON_FAIL) === 'demote')
+    .filter((op) => op.children.some((one) => idOf(one) === pairId(idOf(op), ON_FAIL)));
+}
+
+/** The names of the production settings that the agent has added. A push of the operator's declaration deletes them. Pure. */
+export function addedSettings(vm: ResourceSettings): string[] {
+  const names = addedPairs(vm).map(({ name }) => name);
+  return operationsWithAddedOnFail(vm).length > 0 ? [...names, ON_FAIL] : names;
+}
+
+/** The XPaths of the added pairs that would hide a default, or a stickiness that no longer suits the clone. */
+function obsoletePairs(vm: ResourceSettings): string[] {
+  return addedPairs(vm)
+    .filter(
+      ({ name }) => vm.resourceDefault(name) !== undefined || (name === STICKINESS && vm.has_spare_nodes),
+    )
+    .map(({ id, value }) => `//nvpair[@id='${id}' and @value='${value}']`);
 }
 
 function elementXml({
@@ -103,13 +125,11 @@ function elementXml({
 }
 
 /** Updates for `cibadmin --replace` that remove an added on-fail where it would hide a default. */
-function obsoleteOnFail({ path, operationDefault }: ResourceSettings): CibUpdate[] {
-  const operations = path.slice(-1).flatMap((primitive) => descendants(primitive, 'op'));
-  return operations.flatMap((op) => {
+function obsoleteOnFail(vm: ResourceSettings): CibUpdate[] {
+  return operationsWithAddedOnFail(vm).flatMap((op) => {
     const marker = pairId(idOf(op), ON_FAIL);
     const children = op.children.filter((one) => idOf(one) !== marker);
-    const isOwn = children.length < op.children.length && op.attributes.get(ON_FAIL) === 'demote';
-    if (!isOwn || operationDefault(op.attributes.get('name') ?? '', ON_FAIL) === undefined) return [];
+    if (vm.operationDefault(op.attributes.get('name') ?? '', ON_FAIL) === undefined) return [];
     const attributes = new Map([...op.attributes].filter(([name]) => name !== ON_FAIL));
     return {
       xpath: `//op[@on-fail='demote'][meta_attributes[@id='${marker}']]`,

@@ -6,6 +6,7 @@ import { isIP } from 'node:net';
 import { descendants, type Element } from '../common/xml.js';
 import { attributesOfNodes } from './cib.js';
 import { FIRST_SYNC_PORT, LAST_SYNC_PORT, parameters } from './parameters.js';
+import { readResourceSettings } from './resource-settings.js';
 import { idOf, pairsOf, vmResources, type VmResource } from './resources.js';
 import { SYNC_ADDRESS_ATTRIBUTE, parseSyncAddress, type SyncAddress } from './sync-address.js';
 
@@ -19,6 +20,17 @@ export function parsePort(text: string | undefined): number | undefined {
 
 export function reservationOf({ primitive }: VmResource): string | undefined {
   return pairsOf(primitive, 'meta_attributes').get(PORT_RESERVATION);
+}
+
+/** Whether the VM uses an automatic port that the CIB does not record. */
+export function lacksReservation(cib: Element, vm: VmResource): boolean {
+  if (
+    vm.parameters.get('sync_port') ||
+    readResourceSettings(cib, vm.id)?.meta(PORT_RESERVATION) !== undefined
+  )
+    return false;
+  const addresses = configuredAddresses(cib, vm);
+  return !addresses?.length || addresses.some(({ port }) => port === undefined);
 }
 
 /** Returns the lowest port of the range that is not busy and belongs to no other VM, or undefined if none is left. */

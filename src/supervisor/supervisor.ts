@@ -8,8 +8,9 @@ import { exitCode } from '../pacemaker/exit-codes.js';
 import { readSpec } from '../state/launch.js';
 import type { SupervisorRequest } from './client/protocol.js';
 import type { StatusReply } from './client/status-reply.js';
+import { checkCibSettings, watchCibFile } from './cluster/cib-settings.js';
 import type { SupervisorParts } from './cluster/parts.js';
-import { checkCibSettings, checkProbeRecord, prepareProbe } from './cluster/scheduler-guard.js';
+import { checkProbeRecord, prepareProbe } from './cluster/scheduler-guard.js';
 import { FencingCoordinator } from './fencing/fencing-coordinator.js';
 import { FileSystemFreeze, requireFreezable } from './freeze/file-system-freeze.js';
 import { thawAttributes } from './freeze/thaw-reminder.js';
@@ -81,6 +82,7 @@ export class Supervisor {
       settings: () => this.#settings.reconcile(limits.shared_answer_ms),
       verify: () => attributes.verifyNext(),
       probe_record: () => checkProbeRecord(parts),
+      cib_file: () => watchCibFile(parts),
       cib_settings: () => checkCibSettings(parts),
       degraded: () => deleteRecoveredEntries(launch.resource, RECOVERABLE_REASONS),
     });

@@ -232,15 +232,13 @@ describe('the schedule', () => {
     },
   );
 
-  test('a flapping link does not postpone the check of the constraints', async () => {
+  test('a stream of CIB changes neither postpones nor multiplies the check of the settings', async () => {
     const node = await steady('protected');
-    for (let flaps = 0; flaps < 4; flaps += 1) {
-      node.enter('frozen');
-      await wait(100);
-      node.enter('protected');
-      await wait(2000);
+    for (let mtime_ms = 0; mtime_ms < 9; mtime_ms += 1) {
+      node.store.update({ cib_change: { at: Date.now(), mtime_ms } });
+      await wait(1000);
     }
-    expect(node.cluster.calls).toContain('cibadmin configuration');
+    expect(node.cluster.calls.filter((call) => call === 'cibadmin configuration')).toHaveLength(2);
   });
 
   test('a burst of engine events shares one query of the peers', async () => {
@@ -254,7 +252,8 @@ describe('the schedule', () => {
     const node = await steady('protected');
     node.cluster.hung = 'cibadmin';
     node.enter('solo', { generation: 2 });
-    await wait(limits.cib_settings_first_ms + 100);
+    node.store.update({ cib_change: { at: Date.now(), mtime_ms: 1 } });
+    await wait(limits.tick_ms);
     node.killEngine();
     await wait(10);
     expect(node.cluster.own(SCORE)).toBeUndefined();

@@ -3,11 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
-import { canOutweighSoleCopy, hasPromotedConstraint } from '../../pacemaker/hazards.js';
 import { mendProbeRecord } from '../../pacemaker/probe-record.js';
-import { completeSettings } from '../../pacemaker/production-settings.js';
-import { readResourceSettings } from '../../pacemaker/resource-settings.js';
-import { cibConfiguration } from '../../pacemaker/tools.js';
 import type { SupervisorParts } from './parts.js';
 
 /** Call this before a probe is told that the instance runs. Waits a limited time and never throws. */
@@ -33,19 +29,4 @@ export async function checkProbeRecord({ launch, store, log }: SupervisorParts):
   if (step === 'repair') log.info('updated the record of a probe, so that parameters stay reloadable');
   if ((step === 'done' || step === 'unsupported') && probed_at === store.model.probed_at)
     store.update({ probed_at: undefined });
-}
-
-/** Adds missing settings, and notes whether a constraint could outweigh the usual score of the guest's only copy. */
-export async function checkCibSettings({ launch, store, log }: SupervisorParts): Promise<void> {
-  const read = async () => {
-    const cib = await cibConfiguration();
-    const vm = readResourceSettings(cib, launch.resource);
-    if (!vm || !canOutweighSoleCopy(cib, vm)) store.update({ top_score_need: 'none' });
-    else store.update({ top_score_need: hasPromotedConstraint(cib, vm) ? 'urgent' : 'precaution' });
-    return cib;
-  };
-  if (!(await completeSettings(await read(), launch.resource))) return;
-  log.info('updated the production settings in the CIB');
-  // The update may have changed the stickiness.
-  await read();
 }

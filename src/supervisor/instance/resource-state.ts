@@ -1,5 +1,5 @@
 import { AgentError, messageOf, toAgentError } from '../../common/error.js';
-import { monotonic, wallClock } from '../../common/clock.js';
+import { wallClock } from '../../common/clock.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { readSpec } from '../../state/launch.js';
 import { markEmpty } from '../../state/pending-changes.js';
@@ -209,10 +209,7 @@ export class ResourceState {
     const { launch, store, stateStore } = this.#parts;
     const [{ durable }, { phase = this.#phase }] = [stateStore, change];
     const engine = phase === 'running' ? this.local.seen : undefined;
-    const { observation: before, sole_copy_at = -Infinity } = store.model;
-    // A flapping link must not postpone the check of the constraints again and again.
-    const isRecent = monotonic() - sole_copy_at <= 2 * limits.cib_settings_first_ms;
-    const isNewSoleCopy = isSoleCopy(engine?.state) && !isSoleCopy(before?.engine?.state) && !isRecent;
+    const { observation: before } = store.model;
     const observation = durable && {
       ...{ me: launch.node, engine, durable, state_writable: stateStore.writable },
       ...{ boot_elsewhere: launch.boot_elsewhere, ...currentStores(launch, durable) },
@@ -228,7 +225,7 @@ export class ResourceState {
       ...change,
       observation,
       is_score_dropped: false,
-      ...(isNewSoleCopy && { sole_copy_at: monotonic() }),
+      ...(!isSoleCopy(engine?.state) && { own_constraint: undefined }),
     });
   }
 

@@ -3,6 +3,7 @@
 import type { AgentError } from '../../common/error.js';
 import type { EngineState, EngineStatus } from '../../engine/messages.js';
 import type { ScoreEvidence } from '../../fencing/promotion/score.js';
+import type { FencingConstraint } from '../../pacemaker/fencing-constraint.js';
 import type { DatedCondition } from './condition.js';
 import type { TopScoreNeed } from './score-attribute.js';
 import type { Phase, StatusEvidence } from './status-attribute.js';
@@ -39,6 +40,8 @@ export interface Model {
   /** It persists after a switchover. Two unhealthy hosts would otherwise pass the guest back and forth. */
   readonly host_warning?: string | null;
   readonly top_score_need?: TopScoreNeed;
+  /** The fencing constraint of this engine, while it has the guest's only copy. */
+  readonly own_constraint?: FencingConstraint | undefined;
   /** The value of `max_delay` in effect. */
   readonly max_delay_ms?: number;
 
@@ -76,8 +79,8 @@ export interface Model {
   readonly has_pending_settings?: boolean;
   /** The last probe, until its record in the CIB is in order. */
   readonly probed_at: number | undefined;
-  /** When this node last became the holder of the guest's only copy. */
-  readonly sole_copy_at?: number;
+  /** When the supervisor last noticed a change of the CIB's configuration, and the wall-clock time of Pacemaker's file. */
+  readonly cib_change?: { readonly at: number; readonly mtime_ms: number };
   readonly protected_at?: number | undefined;
 }
 

@@ -69,10 +69,15 @@ export const SCHEDULE = {
   },
   verify: ({ started_at }, last) => after(started_at, last, limits.verify_ms),
   probe_record: whenQuiet(({ probed_at }, last) => after(probed_at, last, limits.probe_record_ms)),
-  /** A pcs command that runs during the start can overwrite the added settings. The interval doubles each time. */
-  cib_settings: whenQuiet(({ started_at, sole_copy_at = started_at }, last) => {
-    const interval_ms = limits.cib_settings_first_ms + Math.max(last.ended_at - sole_copy_at, 0);
-    return after(sole_copy_at, last, Math.min(interval_ms, limits.cib_settings_max_ms));
+  cib_file: ({ started_at }, last) => after(started_at, last, limits.tick_ms),
+  /** A change of the configuration can delete the added settings. While there is none, the interval doubles each time. */
+  cib_settings: whenQuiet(({ started_at, cib_change }, last) => {
+    const unchanged_ms = Math.max(last.began_at - (cib_change?.at ?? started_at), 0);
+    return after(
+      started_at,
+      last,
+      Math.min(limits.cib_settings_first_ms + unchanged_ms, limits.cib_settings_max_ms),
+    );
   }),
   /** The search repeats, because a node restores its operation history when a new DC is elected. */
   degraded: whenQuiet(({ protected_at = Infinity }, last) =>
