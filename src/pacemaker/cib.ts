@@ -44,15 +44,6 @@ export function isNo(value: string | undefined): boolean {
   return NO.includes((value ?? '').toLowerCase());
 }
 
-/** Whether the cluster's section of properties turns fencing off. Since Pacemaker 3.0 the property has a second name. */
-export function isUnfenced(properties: Element): boolean {
-  return descendants(properties, 'nvpair').some(({ attributes }) => {
-    const name = attributes.get('name');
-    const isIt = name === 'stonith-enabled' || name === 'fencing-enabled';
-    return isIt && isNo(attributes.get('value'));
-  });
-}
-
 /** Pacemaker Remote and guest nodes are left out, because they never run an instance. */
 function clusterNodes(nodes: Element): Element[] {
   return descendants(nodes, 'node').filter(({ attributes }) => attributes.get('type') !== 'remote');

@@ -1,6 +1,7 @@
 import { descendants, type Element } from '../common/xml.js';
 import { parseConstraint, type FencingConstraint } from './fencing-constraint.js';
-import { isNo, isUnfenced, isYes } from './cib.js';
+import { isNo, isYes } from './cib.js';
+import { isUnfenced } from './fencing-properties.js';
 import { nonPowerFenceAgent } from './power-fencing.js';
 
 /** A node's membership, derived from its node_state element. */

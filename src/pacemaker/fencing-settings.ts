@@ -1,6 +1,7 @@
 // Reads the fencing configuration from the CIB of Pacemaker 2.1 and 3.0. Pure.
 import { descendants, type Element } from '../common/xml.js';
-import { isUnfenced, isYes } from './cib.js';
+import { isYes } from './cib.js';
+import { fencingPropertyValues, isUnfenced } from './fencing-properties.js';
 import { nonPowerFenceAgent } from './power-fencing.js';
 import { time } from './quantities.js';
 import { pairsOf, primitives, type Primitive } from './resources.js';
@@ -39,9 +40,7 @@ export function timeOf(text: string | undefined): number {
 export function readFencingSettings(cib: Element): FencingSettings {
   const [properties] = descendants(cib, 'crm_config');
   const values = properties ? pairsOf(properties) : new Map<string, string>();
-  const watchdog =
-    ['stonith-watchdog-timeout', 'fencing-watchdog-timeout'].map((name) => values.get(name)).find(Boolean) ??
-    '0';
+  const [watchdog = '0'] = properties ? fencingPropertyValues(properties, 'watchdog-timeout') : [];
   return {
     fencing: properties === undefined || !isUnfenced(properties),
     non_power_agent: nonPowerFenceAgent(cib),

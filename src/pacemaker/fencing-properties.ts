@@ -1,0 +1,23 @@
+// Reads the cluster properties that Pacemaker 3.0.2 has renamed from `stonith-*` to `fencing-*`. Pure.
+import { descendants, type Element } from '../common/xml.js';
+import { isNo } from './cib.js';
+import { isDcOlderThan } from './dc-version.js';
+
+/**
+ * The values of a property in all property sets. Since 3.0.2, the new name hides the old one (cluster_option_value in
+ * Pacemaker's lib/common/options.c). With an older DC, the values of the new name come last, because an update activates them.
+ */
+export function fencingPropertyValues(properties: Element, suffix: 'enabled' | 'watchdog-timeout'): string[] {
+  const valuesOf = (name: string): string[] =>
+    descendants(properties, 'nvpair')
+      .filter(({ attributes }) => attributes.get('name') === name)
+      .flatMap(({ attributes }) => attributes.get('value') ?? []);
+  const renamed = valuesOf(`fencing-${suffix}`);
+  if (renamed.length > 0 && !isDcOlderThan(properties, '3.0.2')) return renamed;
+  return [...valuesOf(`stonith-${suffix}`), ...renamed];
+}
+
+/** Whether the cluster's section of properties turns fencing off. */
+export function isUnfenced(properties: Element): boolean {
+  return fencingPropertyValues(properties, 'enabled').some(isNo);
+}
