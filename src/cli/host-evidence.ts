@@ -146,6 +146,7 @@ async function inspect({ id, environment }: VmSettings, engine: EngineStatus | u
       },
       secret_error: await checkSecrets(vm.disks).then(() => undefined, messageOf),
       exposed_password: vm.vnc?.has_password && (await isExposed(values.config)) ? values.config : undefined,
+      has_host_cpu: !vm.xen && vm.cpu.split(',')[0] === 'host',
       reports_panic: vm.on_crash !== undefined || vm.guest_agent !== undefined,
     };
   } catch (error) {

@@ -18,6 +18,8 @@ export interface HostVm {
   /** What the VM's interfaces lack here, apart from Linux bridges. Each message ends with its remedy. */
   readonly port_problems?: readonly string[];
   readonly reports_panic: boolean;
+  /** The domain has the CPU mode `host-passthrough`. */
+  readonly has_host_cpu?: boolean;
   /** The guest boots from a legacy virtio device, which SeaBIOS refuses on this host's QEMU. */
   readonly is_unbootable?: boolean;
   /** Defined if the guest has a TPM. `problem`: why swtpm cannot be run. `apparmor_remedy`: the command that lets it past its AppArmor profile. */
@@ -86,6 +88,7 @@ export function examineHost(host: HostEvidence): readonly Finding[] {
     ),
     ...(host.rdma ?? []).flatMap(({ id, reason }) => about(`RDMA of ${id}`, [examineRdma(reason)])),
     ...host.vms.flatMap((vm) => about(`domain of ${vm.id}`, examineDomain(vm))),
+    ...host.vms.flatMap((vm) => about(`CPU of ${vm.id}`, examineCpu(vm))),
     ...host.vms.flatMap((vm) => about(`TPM of ${vm.id}`, examineTpm(vm))),
     ...host.vms.flatMap((vm) => about(`secrets of ${vm.id}`, examineSecrets(vm))),
     ...host.vms.flatMap((vm) => about(`libvirt definition of ${vm.id}`, examineLibvirt(vm))),
@@ -216,6 +219,16 @@ function examineDomain({ config_error, file_error, is_unbootable, reports_panic 
     note(
       'the domain has no panic device and no guest agent: a panicked guest would still count as protected',
       "add <panic model='isa'/> to <devices>, and set <on_crash> (see docs/monitoring.md)",
+    ),
+  ];
+}
+
+function examineCpu({ has_host_cpu }: HostVm): Result[] {
+  if (!has_host_cpu) return [];
+  return [
+    note(
+      'with host-passthrough, a kernel or microcode update that changes a CPU flag leaves the guest unprotected until a cold boot',
+      'select a named CPU model before the next cold boot (see "CPU features" in docs/domain-xml.md)',
     ),
   ];
 }

@@ -76,3 +76,13 @@ export const resolveCpu: Resolver = async (domain, result, host) => {
     `resolved CPU mode '${mode}' to ${[best.name, ...added].join(' +')}, the best model that this host runs ${how}; every node must use the same model`,
   );
 };
+
+/** The guest reboots for its move to Kemari anyway, so a change of its CPU costs nothing at the import. */
+export const warnOfPassthrough: Resolver = (domain, result) => {
+  const cpu = find(domain, 'cpu');
+  if (cpu?.attributes.get('mode') !== 'host-passthrough') return;
+  result.warn(
+    cpu,
+    "with CPU mode 'host-passthrough', a kernel or microcode update that changes a CPU flag leaves the guest unprotected until a cold boot; write mode='host-model' and import again with --force",
+  );
+};

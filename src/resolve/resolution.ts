@@ -10,7 +10,7 @@ export type Resolver = (domain: Element, result: Resolution, host: HostProbes) =
 /** Collects what the resolvers did. All lines refer to the original text. */
 export class Resolution {
   readonly changes: Finding[] = [];
-  /** Consequences of an option that the user may not have intended. */
+  /** Consequences of an option or a setting that the user may not have intended. */
   readonly warnings: Finding[] = [];
   readonly notices: Finding[] = [];
   readonly failures: Finding[] = [];

@@ -6,7 +6,7 @@ import { inspectDomain, type Allowed, type DomainReport } from '../domain/read-d
 import type { HostProbes } from '../host/probes.js';
 import { pinAddresses } from './addresses.js';
 import { inspectChains, type Chain } from './backing-chain.js';
-import { resolveCpu } from './cpu.js';
+import { resolveCpu, warnOfPassthrough } from './cpu.js';
 import { dropFeatures } from './drop.js';
 import { resolveEmulator } from './emulator.js';
 import { checkFilters } from './filters.js';
@@ -46,7 +46,7 @@ const FOR_QEMU: Resolvers = {
     resolveMacAddresses,
   ],
   atStart: [resolveCpu, resolveHpet, selectFirmware, resolveNvram, resolveNetworks, resolveVolumes],
-  afterImport: [reportMissingNvram, selectHardwareVersion, pinAddresses],
+  afterImport: [reportMissingNvram, selectHardwareVersion, pinAddresses, warnOfPassthrough],
 };
 
 const FOR_XEN: Resolvers = {

@@ -66,6 +66,7 @@ test.each<[Partial<HostEvidence>, string, string]>([
   [{ links: [{ ...link, round_trip_ms: undefined, carries_mtu: false }] }, 'sync link to n2', 'good note'],
   [{ rdma: [{ id: 'vm1', reason: 'no device' }] }, 'RDMA of vm1 on n1', 'good note'],
   [{ vms: [{ ...vm, reports_panic: false }] }, 'domain of vm1 on n1', 'good note'],
+  [{ vms: [{ ...vm, has_host_cpu: true }] }, 'CPU of vm1 on n1', 'good note'],
   [{ vms: [{ ...vm, is_unbootable: true }] }, 'domain of vm1 on n1', 'bad'],
   [{ vms: [{ ...vm, tpm: { problem: 'no swtpm' } }] }, 'TPM of vm1 on n1', 'bad'],
   [{ vms: [{ ...vm, tpm: { problem: null, apparmor_remedy: 'add rules' } }] }, 'TPM of vm1 on n1', 'bad'],

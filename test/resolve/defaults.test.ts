@@ -143,3 +143,12 @@ test('a kernel needs neither an initrd nor a disk', () => {
   );
   expect(inspect(text).vm).toMatchObject({ kernel: '/boot/memtest86+x64.bin', initrd: undefined, disks: [] });
 });
+
+test('import keeps host-passthrough, and recommends host-model', async () => {
+  const { vm, warnings } = await imported(
+    PLAIN.replace(/<cpu [^]*<\/cpu>/, "<cpu mode='host-passthrough'/>"),
+  );
+  expect(vm?.cpu).toMatch(/^host,/);
+  expect(textOf(warnings)).toContain("write mode='host-model'");
+  expect((await imported(PLAIN)).warnings).toEqual([]);
+});
