@@ -1,4 +1,5 @@
 import { unavailability } from '../pacemaker/obstacles.js';
+import { examineDeclaration } from './examine-declaration.js';
 import { examineFencing } from './examine-fencing.js';
 import { examineQuorum } from './examine-quorum.js';
 import { examineQuorumLoss } from './examine-quorum-loss.js';
@@ -19,6 +20,7 @@ export function examine(evidence: DoctorEvidence): readonly Finding[] {
     ...examineRecords(evidence),
     ...examineSchema(evidence.settings),
     ...evidence.settings.vms.flatMap((vm) => examineVm(vm, evidence)),
+    ...evidence.settings.vms.flatMap((vm) => examineDeclaration(vm, evidence)),
     ...examineWitness(evidence),
   ];
 }

@@ -1,6 +1,7 @@
 import { descendants, type Element } from '../common/xml.js';
 import { isNo } from '../pacemaker/cib.js';
 import { readFencingSettings, timeOf, type FencingSettings } from '../pacemaker/fencing-settings.js';
+import { parseConstraint } from '../pacemaker/fencing-constraint.js';
 import { hazardsOf, type Hazard } from '../pacemaker/hazards.js';
 import { parseScore, readResourceSettings, type ResourceSettings } from '../pacemaker/resource-settings.js';
 import { makePromotableCommand, pairsOf, vmResources, type VmResource } from '../pacemaker/resources.js';
@@ -9,6 +10,7 @@ export interface VmSettings {
   readonly id: string;
   readonly resource: ResourceSettings;
   readonly hazards: readonly Hazard[];
+  readonly has_fencing_constraint: boolean;
   /** Set if the resource is not a promotable clone: the command that fixes this. */
   readonly make_promotable: string | undefined;
   readonly priority: number;
@@ -28,6 +30,8 @@ export interface ClusterSettings extends FencingSettings {
   /** priority-fencing-delay. */
   readonly priority_delay_ms: number;
   readonly record_pending: boolean;
+  /** The placement-strategy counts utilization. */
+  readonly places_by_utilization: boolean;
   /** load-threshold and node-action-limit. Without a limit, Pacemaker runs two actions per core. */
   readonly throttle: { readonly threshold_percent: number; readonly action_limit: number | undefined };
   readonly vms: readonly VmSettings[];
@@ -49,6 +53,7 @@ export function readSettings(cib: Element): ClusterSettings {
     no_quorum_policy: values.get('no-quorum-policy'),
     priority_delay_ms: timeOf(values.get('priority-fencing-delay')),
     record_pending: !defaults || !isNo(pairsOf(defaults).get('record-pending')),
+    places_by_utilization: (values.get('placement-strategy') ?? 'default') !== 'default',
     throttle: {
       threshold_percent: Number.parseFloat(values.get('load-threshold') ?? '80%'),
       action_limit: action_limit > 0 ? action_limit : undefined,
@@ -64,6 +69,7 @@ function readVm(cib: Element, { id, primitive, parameters }: VmResource): VmSett
   return [
     {
       ...{ id, resource, hazards: hazardsOf(cib, resource) },
+      has_fencing_constraint: Boolean(parseConstraint(id, cib)),
       make_promotable: makePromotableCommand(cib, primitive),
       priority: parseScore(resource.meta('priority')),
       nodes_without_reload: nodesWithoutReload(cib, id),

@@ -8,6 +8,7 @@ import { examine } from '../../src/doctor/examine.js';
 import type { DoctorEvidence } from '../../src/doctor/finding.js';
 import { readSettings } from '../../src/doctor/settings.js';
 import { readClusterStatus } from '../../src/pacemaker/cluster-status.js';
+import { formatConstraint, RESTORE_IN_PROGRESS } from '../../src/pacemaker/fencing-constraint.js';
 import { readParameters } from '../../src/pacemaker/parameters.js';
 import { readVotes } from '../../src/pacemaker/quorum-votes.js';
 
@@ -397,6 +398,30 @@ test('checkpoints on the only Corosync link are a warning', () => {
 test('the default domain XML is named after the resource', () => {
   const [vm] = cib('', ['name="config"', 'name="other"']).vms;
   expect(readParameters(vm?.environment ?? {}).config).toBe('/etc/kemari/vm1.xml');
+});
+
+test('a note says what a push of the configuration can cost', () => {
+  const notes = (change: Partial<DoctorEvidence>) =>
+    found(change)
+      .flatMap(({ about, says }) => (about === 'declaration of vm1' ? says : []))
+      .join();
+  const added = [
+    priority[0],
+    `${priority[0]}<nvpair id="vm1-clone-kemari-interleave" name="interleave" value="true"/>`,
+  ] as const;
+  expect(notes({ settings: cib('', added) })).toMatch(/has added interleave: .* promotion$/);
+  expect(notes({ settings: cib(property('placement-strategy', 'balanced'), added) })).toContain('overfill');
+  const constraint = formatConstraint('vm1', 'vm1-clone', {
+    owner: 'n1',
+    generation: 2,
+    engine_id: RESTORE_IN_PROGRESS,
+  });
+  const settings = cib('', ['</constraints>', `${constraint}</constraints>`]);
+  const protection = new Map([
+    ['vm1', { state: 'stopped', since_ms: null, reason: null, next_step: null } as const],
+  ]);
+  expect(notes({ settings, protection })).toContain('no primary can restore the fencing constraint');
+  expect(notes({ protection })).toBe('');
 });
 
 test('an instance that an earlier release started is a note', () => {

@@ -330,6 +330,13 @@ export const LONG_SUITES: readonly Suite[] = [
     vitest: [scenarios('admin')],
   },
   {
+    name: 'push',
+    description: "Pushes of the CIB, and the manual's declarations for configuration management",
+    packages: [...CLUSTER, 'crmsh'],
+    vitest: [scenarios('push')],
+    ships_manual: true,
+  },
+  {
     name: 'habits',
     description: 'Host reboots in maintenance mode, the boot order of VMs, and moves to other storage',
     packages: [...CLUSTER, ...QUORUM_DEVICE, 'qemu-utils'],
