@@ -46,7 +46,7 @@ export async function pcs(context: AdminContext, line: string, ...words: readonl
 }
 
 /** Pacemaker 2.1.7 and later demote an instance at the first parameter change after a probe; see docs/limitations.md. */
-async function demotesOnUpdate({ guest: { lab, resource }, shell }: AdminContext): Promise<boolean> {
+export async function demotesOnUpdate({ guest: { lab, resource }, shell }: AdminContext): Promise<boolean> {
   if (lab.settings.debian === undefined) return false;
   const probe = `//lrm_rsc_op[@id='${resource}_last_failure_0' and @operation='monitor' and @interval='0']`;
   return (await lab.exec(shell, ['cibadmin', '--query', '--xpath', probe])).exit_code === 0;

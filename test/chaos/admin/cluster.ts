@@ -23,16 +23,22 @@ export const OTHER_CONFIG = '/etc/kemari/other.xml';
 export const OTHER_KEY = '/etc/kemari/other.key';
 export const SUFFIX = '-sync';
 
+/** The pcs arguments that declare the storage, and that tie the VM's clone to it. */
+export const CREATE_STORAGE = `resource create ${STORAGE} ocf:pacemaker:Dummy op_sleep=1 clone`;
+export const storageConstraints = (clone: string): string[] => [
+  `constraint order ${STORAGE}-clone then ${clone}`,
+  colocate(clone),
+];
+
 /** Creates the storage clone and the VM, and returns when the guest is protected. */
 export async function createResources(guest: ProtectedGuest, options: GuestOptions): Promise<void> {
   const { lab, resource } = guest;
   const pcs = (line: string) => lab.node('n1').run(['pcs', ...line.split(' ')]);
   const everywhere = (command: readonly string[], input = '') =>
     Promise.all(lab.machines.map((node) => lab.node(node).run(command, { input })));
-  await pcs(`resource create ${STORAGE} ocf:pacemaker:Dummy op_sleep=1 clone`);
+  await pcs(CREATE_STORAGE);
   await createGuest(guest, options);
-  await pcs(`constraint order ${STORAGE}-clone then ${resource}-clone`);
-  await pcs(colocate(`${resource}-clone`));
+  for (const line of storageConstraints(`${resource}-clone`)) await pcs(line);
 
   await everywhere(['cp', domainPath(resource), OTHER_CONFIG]);
   const keygen = 'mv "$0" "$0.old" && kemari keygen >&2 && cat "$0" && mv "$0.old" "$0"';

@@ -79,6 +79,13 @@ const storageBanned = (side: Side): Action => ({
   end: (context) => pcs(context, `resource clear ${STORAGE}-clone`),
 });
 
+export async function deleteSecondVm(context: AdminContext): Promise<void> {
+  const { lab } = context.guest;
+  await pcs(context, 'resource delete vm2');
+  await settle(context);
+  for (const node of lab.machines) await lab.node(node).run(['rm', '-rf', '/var/lib/kemari/vm2']);
+}
+
 const SECOND_VM: Action = {
   name: 'a second VM is created and deleted',
   then: 'stays',
@@ -90,12 +97,7 @@ const SECOND_VM: Action = {
     await run(context, ...createCommand(second.resource, { force_stop: 'true' }));
     await second.protected();
   },
-  end: async (context) => {
-    const { lab } = context.guest;
-    await pcs(context, 'resource delete vm2');
-    await settle(context);
-    for (const node of lab.machines) await lab.node(node).run(['rm', '-rf', '/var/lib/kemari/vm2']);
-  },
+  end: deleteSecondVm,
 };
 
 export const OTHER_RESOURCE_ACTIONS: readonly fc.Arbitrary<Action>[] = [

@@ -14,13 +14,17 @@ test('the seed determines the steps', () => {
   expect(adminStepOf(17, 9, 'standby')?.fault.name).toContain('standby');
 });
 
-test('every round changes every parameter, and takes less than 110 steps', () => {
+test('every round changes every parameter, and takes less than 125 steps', () => {
   const names = namesOf(17);
-  expect(names.length).toBeLessThan(110);
+  expect(names.length).toBeLessThan(125);
   expect(names.filter((name) => name.startsWith('lasting fault'))).toHaveLength(8);
   const isChanged = (parameter: string) =>
     names.some((name) => new RegExp(`^(brief )?parameter ${parameter}=`).test(name));
   expect(parameterList.map(([name]) => name).filter((name) => !isChanged(name))).toEqual([]);
+});
+
+test.for([1, 17, 4711])('the first six steps of seed %i include a push and a conflicting VM', (seed) => {
+  expect(namesOf(seed).slice(0, 6).join()).toMatch(/is pushed, and at once: .*a conflicting VM/);
 });
 
 test.for(parameterList)(

@@ -1,5 +1,5 @@
 // Derives the steps of `--admin` from the seed. A run consists of rounds. Each round has every kind of action once, in
-// random order, and a few random faults.
+// random order, and a few random faults. Pushes and a conflicting VM have fixed places, so that a short run includes them.
 import fc from 'fast-check';
 import { SIDES, otherSide, type Fault, type Side } from '../fault.js';
 import { cables, killed, powerLost } from '../faults.js';
@@ -8,10 +8,12 @@ import { DEFAULT_GUEST, type GuestKind } from '../guest.js';
 import { lastingFaults } from '../lasting-faults.js';
 import { faultsNamed } from '../plan.js';
 import type { Action, AdminContext } from './action.js';
+import { CONFLICT } from './conflict.js';
 import { NODE_ACTIONS } from './nodes.js';
 import { OTHER_RESOURCE_ACTIONS } from './other-resources.js';
 import { PARAMETER_ACTIONS } from './parameters.js';
 import { PLACEMENT_ACTIONS } from './placement.js';
+import { PUSH, afterPush } from './push.js';
 import { UPKEEP_ACTIONS } from './upkeep.js';
 
 export interface AdminStep {
@@ -24,6 +26,8 @@ export interface AdminStep {
 const FAULTS_PER_ROUND = 9;
 const LASTING_PER_ROUND = 8;
 const OVERLAPS_PER_ROUND = 6;
+/** The shuffled steps before the first, second and third group of pushes. */
+const PUSH_POSITIONS = [2, 16, 50];
 /** A search for a name gives up after this many rounds. */
 const ROUNDS_MAX = 500;
 
@@ -88,11 +92,33 @@ const OTHER_STEPS = fc.tuple(
   ...Array.from({ length: OVERLAPS_PER_ROUND }, () => held(overlap, 2000)),
 );
 
+/** `pcs resource unmanage` fails if the agent creates the same attribute set at that moment. */
+const actionAfterPush = fc
+  .oneof(...ACTIONS.filter((one) => !PARAMETER_ACTIONS.includes(one)))
+  .filter(({ name }) => !name.includes('unmanage'))
+  .map(afterPush);
+
+/** The first push also resets the parameters. That can interrupt the sync link, so no other step overlaps it. */
+const PUSH_GROUP = fc.tuple(
+  held(fc.constant(PUSH), 0),
+  held(
+    singleFault.map(([fault]) => afterPush(fault)),
+    2000,
+  ),
+  held(actionAfterPush, 0),
+  held(CONFLICT, 0),
+);
+
 export function roundOf(seed: number, number: number, kind = DEFAULT_GUEST): readonly AdminStep[] {
-  const round = fc
+  const shuffled = fc
     .tuple(OTHER_STEPS, lastingSteps(kind))
     .map(([others, lasting]) => [...others, ...lasting])
     .chain((steps) => fc.shuffledSubarray(steps, { minLength: steps.length }));
+  const round = fc
+    .tuple(shuffled, ...PUSH_POSITIONS.map(() => PUSH_GROUP))
+    .map(([steps, ...groups]) =>
+      steps.flatMap((step, at) => [...(groups[PUSH_POSITIONS.indexOf(at)] ?? []), step]),
+    );
   // fast-check favours small numbers unless `unbiased` is set.
   return fc.sample(round, { seed: seed * 10_000 + number, numRuns: 1, unbiased: true }).flat();
 }
