@@ -19,7 +19,9 @@ export async function start(env: Environment): Promise<number> {
   const { paths } = contextOf(env);
   await clearStartFailure(paths);
   try {
-    return await startInstance(env, 'action');
+    const code = await startInstance(env, 'action');
+    await rm(paths.repeated_start, { force: true }).catch(() => undefined);
+    return code;
   } catch (error) {
     await recordStartFailure(paths, messageOf(error));
     await (await import('./await-storage.js')).spawnStorageWait(paths, env, error);

@@ -22,6 +22,8 @@ export interface ResourcePaths {
   readonly deferred_start: string;
   /** Why the last start failed. It exists until the next stop or start. */
   readonly start_failure: string;
+  /** Exists from the repetition of a start whose storage servers were available, until a start succeeds. */
+  readonly repeated_start: string;
   readonly state_dir: string;
   readonly state: string;
   /** The failover journal. The engine writes this file. It counts only while state.json refers to it. */
@@ -74,6 +76,7 @@ export function pathsOf(resource: string, env: Environment): ResourcePaths {
     empty_marker: `${runDir}/empty`,
     deferred_start: `${runRoot(env)}/.${resource}.starting`,
     start_failure: `${runRoot(env)}/.${resource}.start-failure`,
+    repeated_start: `${runRoot(env)}/.${resource}.repeated-start`,
     state_dir: stateDir,
     state: `${stateDir}/state.json`,
     journal: `${stateDir}/failover.journal`,

@@ -74,7 +74,7 @@ export const internalCommands: readonly Command[] = [
   },
   {
     name: 'await-storage',
-    summary: 'Repeat a failed start when its missing file appears',
+    summary: 'Repeat a failed start when its missing storage appears',
     kind: 'internal',
     run: async (env) => (await import('../../actions/await-storage.js')).awaitStorage(env),
   },
