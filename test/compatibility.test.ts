@@ -163,6 +163,7 @@ test('the node attributes and the fencing constraint keep their names', () => {
     cause: 'kemari-cause-vm1',
     hazards: 'kemari-hazards-vm1',
     disk_check: 'kemari-check-vm1',
+    disk_claim: 'kemari-owns-vm1',
     clock: 'kemari-clock-vm1',
     endpoint: 'kemari-endpoint-vm1',
     exit_reason: 'kemari-reason-vm1',

@@ -10,6 +10,7 @@ import type { Vm } from '../domain/vm.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { writeAll } from '../common/write-all.js';
 import { hostProbes } from '../host/probes.js';
+import { warnOfDuplicates } from '../ownership/duplicates.js';
 import { resolveForCheck } from '../resolve/resolve-domain.js';
 import { describeInterface } from './describe-interface.js';
 import { readDomainInput } from './domain-input.js';
@@ -23,7 +24,7 @@ function printJson(file: string, refusals: readonly Finding[], notices: readonly
 async function parseInput(file: string, json: boolean) {
   try {
     const { name, text } = await readDomainInput(file);
-    return { name, document: parseDomain(text, name) };
+    return { name, text, document: parseDomain(text, name) };
   } catch (error) {
     if (json && error instanceof AgentError)
       printJson(
@@ -45,12 +46,14 @@ export async function checkConfig({
   readonly json: boolean;
   readonly allowed: Allowed;
 }): Promise<number> {
-  const { name, document } = await parseInput(file, json);
+  const { name, text: xml, document } = await parseInput(file, json);
   const { vm, refusals, notices } = await resolveForCheck(document, allowed, hostProbes());
-  if (json) printJson(file, refusals, notices, vm);
+  const duplicates = vm ? await warnOfDuplicates(vm, file, xml) : [];
+  if (json) printJson(file, refusals, [...notices, ...duplicates], vm);
   else {
     const { visible, minor } = rankNotices(notices);
     const labelled = [...visible, ...minor].map(({ line, text }) => ({ line, text: `notice: ${text}` }));
+    labelled.push(...duplicates.map(({ line, text }) => ({ line, text: `warning: ${text}` })));
     // Refusals come last, where a long list of notices cannot hide them.
     const lines = [...(vm ? describeVm(vm) : []), ...formatFindings(name, [...labelled, ...refusals])];
     writeAll(1, `${lines.join('\n')}\n`);

@@ -32,6 +32,7 @@ import {
 } from '../pacemaker/tools.js';
 import { examineGap } from '../tune/describe.js';
 import { examineTuning } from '../tune/examine-tuning.js';
+import { examineDuplicates } from './examine-duplicates.js';
 import { collectHostEvidence, syncAddressesOf } from './host-evidence.js';
 import { collectSelftestEvidence } from './selftest-evidence.js';
 import { collectGapEvidence } from './tune-evidence.js';
@@ -65,6 +66,7 @@ export async function doctor({ json }: { readonly json: boolean }, env: Environm
     ...throttle,
     ...gap,
     ...examineHost(host),
+    ...(await examineDuplicates(configuration)),
     ...(await collectSelftestEvidence(host, env)).map((one) => examineSelftest(host.node, one)),
     ...examineXen(xen),
     ...timeouts,

@@ -10,6 +10,7 @@ import type { Finding } from '../domain/finding.js';
 import { parseDomain, type Allowed } from '../domain/read-domain.js';
 import { rankNotices } from '../domain/support/minor.js';
 import { hostProbes } from '../host/probes.js';
+import { warnOfDuplicates } from '../ownership/duplicates.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { resolveForImport, type ImportReport } from '../resolve/resolve-domain.js';
 import { formatFindings } from './check-config.js';
@@ -55,6 +56,7 @@ export async function importDomain(options: ImportOptions): Promise<number> {
     ...(vm ? await missingOnHost(vm, host) : []),
     ...chains.flatMap((one) => one.missing ?? []),
   ];
+  const duplicates = vm ? await warnOfDuplicates(vm, path, document.toString()) : [];
   const bases = chains.flatMap((chain) => chain.bases);
   // A pipe cannot be read again, so the next import starts from the new file.
   const again = isPipe ? { ...options, file: path, bridge: [], drop: [] } : options;
@@ -65,6 +67,7 @@ export async function importDomain(options: ImportOptions): Promise<number> {
     section('Problems:', formatFindings(file, refusals)),
     [path, ...secrets.written].map((one) => `wrote ${one}`),
     section('Warnings about this host:', missing),
+    section('Warnings about other VMs:', formatFindings(path, duplicates)),
     vm
       ? await nextSteps({
           vm,

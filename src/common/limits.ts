@@ -160,12 +160,17 @@ export const limits = {
   boot_order_grace_ms: 10_000,
   /** Interval for inspecting the disks again while the first start is undecided. */
   candidate_check_ms: 10_000,
+  /** How long a start waits for the search for obstacles to a cold boot, and the poll interval while there is one. */
+  boot_check_ms: 5_000,
+  /** The first and the longest delay after a cold boot that has failed without a visible obstacle. */
+  boot_retry_ms: 15_000,
+  boot_retry_max_ms: 600_000,
   /** How long a start waits for the background publisher of a probe. */
   publisher_ms: 10_000,
   /** How long a deferred start waits for the promotion of the replica, and its poll interval. */
   deferred_start_ms: 10_000,
   deferred_start_poll_ms: 500,
-  /** Poll interval for the missing file of a failed start, and how long the wait lasts once the cluster shows no failure. */
+  /** Poll interval for the missing storage of a failed start, and how long the wait lasts once the cluster shows no failure. */
   storage_poll_ms: 5_000,
   storage_forget_ms: 60_000,
   /** The difference between the wall clocks of two nodes from which doctor reports it. */

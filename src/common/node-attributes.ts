@@ -59,6 +59,8 @@ export const NODE_ATTRIBUTES = {
   silent_link: { name: 'kemari-silent-RESOURCE', write: 'private', lifetime: 'instance', is_restored: false },
   /** The node's disks at the first start. */
   candidate: { name: 'kemari-candidate-RESOURCE', write: 'private', lifetime: 'node', is_restored: true },
+  /** The disks that the VM uses or wants. See `ownership/claim.ts`. */
+  disk_claim: { name: 'kemari-owns-RESOURCE', write: 'private', lifetime: 'node', is_restored: true },
   /** The contents of forced-boot.json. */
   forced_boot: { name: 'kemari-forced-RESOURCE', write: 'private', lifetime: 'node', is_restored: true },
   /** The reason and the next step while the node does not boot the guest or gets no replica. */

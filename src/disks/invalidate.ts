@@ -6,6 +6,7 @@ import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { isDevice, storesOf } from '../config/device-store.js';
 import { inspectDiskReplicas } from '../config/replicated-disks.js';
+import { requireOwnDisks } from '../ownership/find-owner.js';
 import { clusterView } from '../pacemaker/dc-query.js';
 import { setPrivateAttribute } from '../pacemaker/tools.js';
 import { removeConstraint } from '../pacemaker/update-constraint.js';
@@ -38,6 +39,7 @@ export async function invalidate(vm: ConfiguredVm, force: boolean): Promise<Inva
   if (disks.length === 0)
     throw new AgentError('refused', `${resource} has no replicated disk: see the parameter disk_mode`);
   await requireNoRunningRestore(paths);
+  await requireOwnDisks({ ...vm, resource }, vm.vm);
   if (isRestoreIncomplete(paths) && vm.disks.some((disk) => !disk.is_replicated && !disk.read_only))
     throw new AgentError('refused', 'a shared disk may be partly restored: see docs/troubleshooting.md');
   if ((await new DurableStore(paths).load().catch(() => undefined))?.journal !== undefined)

@@ -22,6 +22,7 @@ import { readXmlForBackup } from './backup-xml.js';
 import { checkStorage } from './check-storage.js';
 import { engineOf, type ConfiguredVm, type NamedDisk } from './configured-vm.js';
 import { decideRestore, whyBackupDiffers } from './decide-restore.js';
+import { requireOwnDisks } from '../ownership/find-owner.js';
 import { DOMAIN_FILE, type Manifest } from './manifest.js';
 import { isActiveHere, peerStates, publishState } from './node-states.js';
 import type { Reporter } from './reporter.js';
@@ -69,6 +70,7 @@ async function checkRestore(
   if (differs !== undefined) throw new AgentError('refused', differs);
   const disks = vm.disks.filter(({ read_only }) => !read_only);
   const checkTargets = async () => {
+    await requireOwnDisks({ ...vm, resource: vm.paths.resource }, vm.vm);
     for (const disk of disks) {
       const { bytes } = backup.image(disk.name);
       await checkStorage(disk, bytes, manifest.disks.find(({ name }) => name === disk.name)?.mount);

@@ -105,6 +105,17 @@ export class EngineClient {
     await this.#ask({ command: 'take-over-disks', generation, ...known }, emptyReply, timeoutMs);
   }
 
+  /** Describes an image lock that would fail a cold start. An engine of release 0.5.0 reports none. */
+  async findLockedDisk(): Promise<string | undefined> {
+    try {
+      await this.#ask({ command: 'check-disk-locks' }, emptyReply, limits.engine_command_ms);
+      return undefined;
+    } catch (error) {
+      if (!(error instanceof EngineRefusal)) throw error;
+      return error.engine_code === 'disk-unavailable' ? error.message : undefined;
+    }
+  }
+
   /** Starts the merge of the failover journal. An engine without a guest refuses until the merge has ended. */
   async mergeJournal(path: string): Promise<void> {
     await this.#ask({ command: 'merge-journal', path }, emptyReply, limits.engine_command_ms);

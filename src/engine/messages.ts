@@ -296,6 +296,7 @@ export const engineRequest = v.variant('command', [
   v.strictObject(command('announce')),
   v.strictObject(command('avoid-peer')),
   v.strictObject(command('accept-peers')),
+  v.strictObject(command('check-disk-locks')),
   v.strictObject({ ...command('resize-disk'), name: v.string(), bytes: count }),
   v.strictObject({
     ...command('change-medium'),

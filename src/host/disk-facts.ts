@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { execa } from 'execa';
 import * as v from 'valibot';
+import { bounded } from '../common/bounded.js';
 import { limits } from '../common/limits.js';
 import { BlockHash } from './block-hash.js';
 import { dataExtents, imageArguments, infoArguments, openTimeoutOf, type DiskLocation } from './images.js';
@@ -45,6 +46,31 @@ export async function readDiskFacts(disk: DiskLocation): Promise<DiskFacts> {
     bytes: isPlainFile(disk) ? Number(found.size) : await virtualSize(disk),
     modified_ms: Number(found.mtimeMs),
     identity: `inode ${found.ino}${birth}`,
+  };
+}
+
+/** `local_id` is equal for all paths of one file or device on this host. */
+export type FileIdentity = { readonly real_path: string; readonly local_id: string } & (
+  { readonly inode: string } | Pick<DiskFacts, 'identity'>
+);
+
+/** Returns undefined if the file is missing or its storage hangs. Child processes do the calls that may block. */
+export async function identifyFile(path: string): Promise<FileIdentity | undefined> {
+  const options = { stdin: 'ignore', timeout: limits.mounts_ms, killSignal: 'SIGKILL' } as const;
+  const calls = Promise.all([
+    execa('realpath', ['--', path], options),
+    execa('stat', ['--dereference', '--format=%A %d %i %t %T', '--', path], options),
+  ]);
+  const answers = await bounded(`inspecting ${path}`, calls, limits.mounts_ms).catch(() => undefined);
+  if (!answers) return undefined;
+  const real_path = answers[0].stdout;
+  const [mode = '', volume, inode = '', ...numbers] = answers[1].stdout.split(' ');
+  if (!mode.startsWith('b')) return { real_path, local_id: `file ${volume}:${inode}`, inode };
+  const device = numbers.map((hex) => parseInt(hex, 16)).join(':');
+  return {
+    real_path,
+    local_id: `block ${device}`,
+    identity: await deviceIdentity(`/sys/dev/block/${device}`),
   };
 }
 

@@ -74,6 +74,7 @@ export class Supervisor {
       grant: () => coordinator.continueEarly(),
       fencing: () => coordinator.runSteps(),
       blocked: () => this.#promoter.checkBlocked(),
+      boot: () => state.bootWatch.gate.check(() => coordinator.whyNoColdStart()),
       announce: () => witness.announce(),
       journal: () => coordinator.mergeJournal(),
       report: () => state.cleanup.report(state.local),
@@ -203,6 +204,7 @@ export class Supervisor {
     const { store, attributes } = this.#parts;
     // A probe follows `pcs resource cleanup`, which acknowledges the last failure.
     if (store.model.phase === 'running') store.update({ last_failure: null });
+    this.#state.bootWatch.gate.retrySoon();
     const isRunning = this.#verdict(this.#state.local.seen, undefined).code !== exitCode.not_running;
     await Promise.all([attributes.restore(), isRunning && prepareProbe(this.#parts)]);
   }
@@ -222,7 +224,7 @@ export class Supervisor {
       engine,
       verdict: this.#verdict(engine, statusError),
       condition: this.#reporter.condition,
-      restart_due: this.#settings.isRestartDue,
+      restart_due: this.#settings.isRestartDue || this.#state.bootWatch.gate.isRestartDue,
       witness: this.#witness.armer.status,
     });
   }

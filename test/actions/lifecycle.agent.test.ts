@@ -131,18 +131,19 @@ test.each([
   expect(await host.state()).toEqual(before);
 });
 
-test('promote retries while another host holds the disk lock', async () => {
+test('a failover retries while its disk is unavailable', async () => {
   const refuse = {
-    promote: { code: 'disk-unavailable', message: 'the disk /srv/vm1.img is in use on another host' },
+    promote: { code: 'disk-unavailable', message: 'cannot open the disk /srv/vm1.img' },
   };
-  const host = await Host.create({ refuse });
+  const status = { role: 'secondary', state: 'in-sync', generation: 2 };
+  const host = await Host.create({ status, refuse });
   await host.run('start');
   const promotion = host.run('promote');
   await eventually('a second try', async () => {
     const tries = (await host.journal()).filter((line) => line === 'refused promote');
     return tries.length > 1;
   });
-  await host.setEngineScript({});
+  await host.setEngineScript({ status });
   expect(await promotion).toMatchObject({ code: 0 });
 });
 

@@ -285,6 +285,8 @@ export const LONG_SUITES: readonly Suite[] = [
       ...agentTests('actions', 'failure-modes', 'live-settings', 'slow-cluster', 'deferred-start'),
       ...agentTests('actions', 'lifecycle', 'xen-orphans', 'stop', 'orphans', 'clock', 'nvram', 'promote'),
       ...agentTests('state', 'durable-state'),
+      ...agentTests('ownership', 'two-vms'),
+      ...agentTests('supervisor/boot', 'boot-gate'),
       ...agentTests('supervisor/health', 'degraded', 'replica-watch'),
       ...agentTests('supervisor/operations', 'switchover'),
       ...agentTests('supervisor/process', 'engine-failure'),

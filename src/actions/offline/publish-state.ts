@@ -22,6 +22,7 @@ import {
 import { locateStores } from '../../config/device-store.js';
 import { summarizeStore } from '../../config/store-file.js';
 import { readVm } from '../../config/read-config.js';
+import { publishStoredClaim } from '../../ownership/claim.js';
 import { BANNED } from '../../supervisor/model/score-attribute.js';
 import { decideScore } from '../../fencing/promotion/score.js';
 import { formatNodeState, parseNodeState, type NodeState } from '../../state/attribute.js';
@@ -71,6 +72,7 @@ async function publish(
     await deletePrivateAttribute(attributeName('node_state', paths.resource), node);
     return;
   }
+  if (when === 'probe') await publishStoredClaim(paths, node);
   // If the configuration or the disks are unavailable, assume that disk replicas hold data.
   const known = durable ?? initialState('', await copiesHere(env).catch(() => 'written' as const));
   // After a guest has run, a stop must not touch its storage, which may hang.

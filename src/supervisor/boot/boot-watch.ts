@@ -18,6 +18,7 @@ import type { BootEvidence } from '../../fencing/promotion/evidence.js';
 import type { EngineSession } from '../process/engine-session.js';
 import { advise } from './advise.js';
 import { candidateAttribute, forcedBootAttribute } from './attributes.js';
+import { BootGate } from './boot-gate.js';
 import { BootOrder } from './boot-order.js';
 import {
   isDiscarded,
@@ -37,6 +38,7 @@ import type { SupervisorParts } from '../cluster/parts.js';
  * forced boot, an unfinished restore and a replaced disk. It tells the engine which primaries may overwrite the local disks.
  */
 export class BootWatch {
+  readonly gate: BootGate;
   readonly #parts: SupervisorParts;
   readonly #local: LocalCandidate;
   readonly #order: BootOrder;
@@ -56,6 +58,7 @@ export class BootWatch {
   constructor(parts: SupervisorParts) {
     const { launch, log, paths, cluster } = parts;
     this.#parts = parts;
+    this.gate = new BootGate(parts);
     this.#local = new LocalCandidate(paths, log);
     this.#order = new BootOrder(paths, cluster);
     this.#peers = new Map(launch.peers.map((node) => [node, undefined]));
@@ -178,7 +181,11 @@ export class BootWatch {
       const evidence = { ...this.#firstStart(durable), ...facts, resource: launch.resource, durable };
       const isEmpty = engine.state === 'empty';
       const missing_address = isEmpty ? await this.#missingAddress() : undefined;
-      this.#advise(isEmpty ? advise({ ...evidence, ...this.#obstacles, missing_address }) : undefined);
+      const { boot_wait } = this.#parts.store.model;
+      const advice = boot_wait
+        ? boot_wait.advice
+        : advise({ ...evidence, ...this.#obstacles, missing_address });
+      this.#advise(isEmpty ? advice : undefined);
       await this.#accept(session, rejoin.accepted);
       await this.#recordLineages(engine, durable);
     } catch (error) {
@@ -203,7 +210,7 @@ export class BootWatch {
         : peerInLaterEra(durable.generation, this.#peers) !== undefined;
     if (mayBootAlone && isOvertaken) await stateStore.save({ sync: 'outdated' });
     const isSpare = this.#isDiscarded() || isRedundant(this.#firstStart(durable));
-    const mayOverwrite = isSpare && launch.copies === 'written';
+    const mayOverwrite = isSpare && launch.copies === 'written' && this.gate.ownsDisks;
     if (mayOverwrite === this.#hasPermitted) return;
     if (mayOverwrite) {
       await permitConfiguredDisks(paths, engine_executable);
@@ -272,6 +279,7 @@ export class BootWatch {
   /** Withdraws a permit that would not notice a later change of the disks. Never throws. */
   async stop(): Promise<void> {
     this.#local.cancel();
+    await this.gate.stop();
     if (this.#hasPermitted) await this.#revokePermits().catch(() => undefined);
   }
 

@@ -176,6 +176,14 @@ export class FencingCoordinator {
     return await this.#ensureConstraint(clearColdStart(evidence, this.#parts.launch.resource, generation));
   }
 
+  /** Why the cluster state forbids a cold start on this node, if it does. Changes nothing. */
+  async whyNoColdStart(): Promise<string | undefined> {
+    const snapshot = await queryCluster(this.#parts, 'others', { max_ms: limits.cluster_tool_max_ms });
+    const evidence = this.#evidence(await this.#state.engineStatus(), snapshot);
+    const clearance = clearColdStart(evidence, this.#parts.launch.resource, evidence.durable.generation + 1);
+    return 'reason' in clearance ? clearance.reason : undefined;
+  }
+
   /** Whether a promote would still have to wait for another node. Changes nothing. */
   async isPromotionBlocked(): Promise<boolean> {
     const status = await this.#state.engineStatus();

@@ -166,6 +166,7 @@ export class ResourceState {
     } finally {
       // A failed state write must not leave a stale score.
       if (engine.state === 'empty') await this.bootWatch.query(max_age_ms);
+      await this.bootWatch.gate.see(engine, this.bootWatch.peers);
       this.publish();
       // Fencing must also proceed after a failed write.
       this.#parts.store.emit('refreshed', engine);

@@ -18,7 +18,7 @@ export type AttributeValues = { readonly [Key in AttributeKey]?: string | null |
  */
 export function desiredAttributes(model: Model, score: string | null, now: number): AttributeValues {
   const { phase, observation: seen, condition } = model;
-  const { last_failure, replaced, witness, advice, candidate, forced_boot, settings } = model;
+  const { last_failure, replaced, witness, advice, candidate, forced_boot, settings, disk_claim } = model;
   const isHeld = isCibHeld(model, now);
   const protection = model.operations.includes('stop') ? null : condition && formatCondition(condition);
   const reports = {
@@ -26,7 +26,7 @@ export function desiredAttributes(model: Model, score: string | null, now: numbe
     hazards: isActive(model) ? model.hazards : model.hazards && null,
     protection: isHeld ? undefined : protection,
     silent_link: witness === undefined ? undefined : silentLink(model),
-    ...{ last_failure, replaced, witness, advice, candidate, forced_boot, settings },
+    ...{ last_failure, replaced, witness, advice, candidate, forced_boot, settings, disk_claim },
   };
   // state.json may still change, so the stop action publishes the node state afterwards.
   if (phase === 'stopping') {
@@ -61,13 +61,14 @@ function silentLink(model: Model): string | null {
 }
 
 function desiredScore(
-  { is_score_dropped, host_warning, blocked_at, top_score_need = 'none' }: Model,
+  { is_score_dropped, host_warning, blocked_at, boot_wait, top_score_need = 'none' }: Model,
   seen: Observation,
   score: string | null,
   mayWrite: boolean,
 ): string | null | undefined {
   if (is_score_dropped) return null;
-  const [state, is_blocked] = [seen.engine?.state, blocked_at !== undefined];
+  const state = seen.engine?.state;
+  const is_blocked = blocked_at !== undefined || (state === 'empty' && boot_wait !== undefined);
   const liftsBan = state === 'in-sync' ? offeredScore(score) === null : score === BANNED && runsGuest(state);
   // These changes keep the only copy running or promotable, or let Pacemaker fence. They do not wait for a hold.
   if (!mayWrite && top_score_need !== 'urgent' && !liftsBan && !is_blocked) return undefined;

@@ -54,6 +54,7 @@ export interface Model {
   readonly witness?: string | null;
   readonly advice?: string | null;
   readonly candidate?: string;
+  readonly disk_claim?: string;
   readonly forced_boot?: string;
   readonly settings?: string;
 
@@ -65,6 +66,10 @@ export interface Model {
   readonly is_grant_due?: boolean;
   /** When a promote gave up its wait for another node. The node offers no score meanwhile. */
   readonly blocked_at?: number | undefined;
+  /** The last search for an obstacle to a cold boot, and what it found. An empty instance offers no score meanwhile. */
+  readonly boot_wait?:
+    | { readonly at: number; readonly advice?: { readonly reason: string; readonly next_step: string } }
+    | undefined;
   /** The old primary, from a promotion with the witness's grant until its fencing. */
   readonly unfenced?: { readonly node: string; readonly at: number } | undefined;
   /** When an engine failure became due for a report to Pacemaker. Null once that report is over. */

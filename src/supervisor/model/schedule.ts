@@ -38,6 +38,8 @@ export const SCHEDULE = {
     return fencing === 'due' ? -Infinity : Infinity;
   },
   blocked: ({ blocked_at }, last, now) => after(blocked_at, last, fencingPollMs(blocked_at ?? now, now)),
+  boot: (model, last) =>
+    isActive(model) ? after(model.boot_wait?.at, last, limits.boot_check_ms) : Infinity,
   announce: ({ unfenced }, last) => after(unfenced?.at, last, limits.announce_ms),
   journal(model, last) {
     const { state, journal } = model.observation?.engine ?? {};

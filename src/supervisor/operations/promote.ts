@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from '../../common/clock.js';
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
+import { EngineRefusal } from '../../engine/client.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { forgetDegraded } from '../../pacemaker/degraded-monitors.js';
 import { lastFencings } from '../../pacemaker/fencing-history.js';
@@ -37,6 +38,8 @@ export class Promoter {
   readonly #state: ResourceState;
   readonly #coordinator: FencingCoordinator;
   readonly #witness: WitnessCoordinator;
+  /** The last attempt of the current promote was eligible for a cold start. */
+  #isCold = false;
 
   constructor(
     parts: SupervisorParts,
@@ -63,8 +66,13 @@ export class Promoter {
         if (how !== 'already') this.#state.health.forget();
         this.#state.local.notePromoted(true);
         forgetDegraded(this.#parts.paths.run_dir);
+      } catch (error) {
+        // These two failures withhold the score by themselves.
+        const isHandled = store.model.blocked_at !== undefined || !stateStore.writable;
+        if (this.#isCold && !isHandled) this.#state.bootWatch.gate.noteFailure(messageOf(error));
+        throw error;
       } finally {
-        // Wait for the score only if a blocked promotion or a state write failure removed it. A normal failover must not be delayed.
+        // Wait for the score only if a failure has removed it. A normal failover must not be delayed.
         if (offeredScore(attributes.wanted('score')) === null || !stateStore.writable)
           await this.#state.publishScore();
       }
@@ -81,8 +89,9 @@ export class Promoter {
     await this.#state.bootWatch.query();
     const { launch, stateStore } = this.#parts;
     const decision = this.#decide(engine, stateStore.known());
-    return decision.kind === 'refuse'
-      ? `${launch.node} may not boot the guest: ${decision.reason}`
+    const obstacle = decision.kind === 'refuse' ? decision : this.#parts.store.model.boot_wait?.advice;
+    return obstacle
+      ? `${launch.node} may not boot the guest: ${obstacle.reason}`
       : `${launch.node} may boot the guest, unless another node holds the fencing constraint`;
   }
 
@@ -152,6 +161,7 @@ export class Promoter {
   }
 
   async #promoteOnce(deadline: number): Promise<Promoted> {
+    this.#isCold = false;
     const session = this.#state.requireSession();
     const { stateStore, log } = this.#parts;
     const max_ms = Math.min(deadline - monotonic() - limits.promote_reserve_ms, limits.cluster_tool_max_ms);
@@ -169,14 +179,23 @@ export class Promoter {
     if (decision.kind === 'refuse')
       throw new AgentError(isAnswered ? 'refused' : 'unavailable', decision.reason);
     const { kind: mode, generation, sync } = decision;
+    this.#isCold = mode === 'cold';
+    if (this.#isCold) await this.#state.bootWatch.gate.claimant.acquire();
     const unfenced = await this.#verifyExclusive(decision, engine, snapshot);
     const timeoutMs = Math.max(deadline - monotonic(), 1);
     if (mode === 'hot') await this.#resume(engine, { generation, sync }, unfenced, timeoutMs);
     else {
       await this.#state.journal.recover(session, this.#state.bootWatch.peers);
-      await stateStore.beginGeneration({ generation, sync, journal: undefined }, () =>
-        session.promote('cold', generation, timeoutMs),
-      );
+      await stateStore
+        .beginGeneration({ generation, sync, journal: undefined }, () =>
+          session.promote('cold', generation, timeoutMs),
+        )
+        .catch((error: unknown) => {
+          // No replica is at stake, so the node waits for its disks outside this action.
+          throw error instanceof EngineRefusal
+            ? new AgentError('refused', error.message, { cause: error })
+            : error;
+        });
     }
     log.info({ mode, generation, ...(unfenced !== undefined && { before_fencing: true }) }, 'promoted');
     return mode;

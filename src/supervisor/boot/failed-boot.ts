@@ -1,0 +1,49 @@
+// A cold boot that has failed for a reason that no check can see. Only another attempt shows whether it has gone.
+import { readdir, rm, writeFile } from 'node:fs/promises';
+import { basename, dirname } from 'node:path';
+import * as v from 'valibot';
+import { limits } from '../../common/limits.js';
+import type { ResourcePaths } from '../../common/paths.js';
+import { readRecord } from '../../state/read-record.js';
+
+const failedBoot = v.object({
+  reason: v.string(),
+  /** The number of consecutive failures. */
+  count: v.number(),
+  /** The monotonic time of the next attempt. */
+  retry_at: v.number(),
+  /** See {@link journalFiles}. Absent until the first check. */
+  journal_files: v.optional(v.string()),
+});
+export type FailedBoot = v.InferOutput<typeof failedBoot>;
+
+/** Pure. */
+export function nextFailure(last: FailedBoot | undefined, reason: string, now: number): FailedBoot {
+  const count = (last?.count ?? 0) + 1;
+  const delay_ms = Math.min(limits.boot_retry_ms * 4 ** (count - 1), limits.boot_retry_max_ms);
+  return { reason, count, retry_at: now + delay_ms };
+}
+
+/** Changes when a failover journal is merged or deleted, and when the operator permits its merge. */
+export async function journalFiles({ state_dir, journal }: ResourcePaths): Promise<string> {
+  const names = await readdir(state_dir).catch(() => []);
+  return names
+    .filter((name) => name.startsWith(basename(journal)))
+    .sort()
+    .join();
+}
+
+const recordOf = ({ run_dir, resource }: ResourcePaths): string =>
+  `${dirname(run_dir)}/.${resource}.failed-boot`;
+
+/** Pacemaker restarts an instance whose boot has killed the engine. The next instance must continue the wait. Never throws. */
+export async function leaveFailure(paths: ResourcePaths, failure: FailedBoot): Promise<void> {
+  await writeFile(recordOf(paths), JSON.stringify(failure), { mode: 0o600 }).catch(() => undefined);
+}
+
+/** Never throws. */
+export async function takeFailure(paths: ResourcePaths): Promise<FailedBoot | undefined> {
+  const failure = await readRecord(recordOf(paths), failedBoot);
+  if (failure) await rm(recordOf(paths)).catch(() => undefined);
+  return failure;
+}
