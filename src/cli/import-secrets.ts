@@ -1,7 +1,7 @@
 // Fills Kemari's secret files from libvirt's store, for kemari import.
-import { mkdir, readFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { createDurably } from '../common/durable-file.js';
+import { createDurably, mkdirDurably } from '../common/durable-file.js';
 import { messageOf, systemCodeOf } from '../common/error.js';
 import { descendants, findAll, type Element } from '../common/xml.js';
 import { SECRET_TYPES, secretReference, type SecretReference } from '../domain/secret.js';
@@ -49,8 +49,8 @@ export async function importSecrets(domain: Element, root = '/'): Promise<Import
         warnings.push(`${file} differs from libvirt's secret: to replace it, delete it and import again`);
     } else if (value) {
       try {
-        await mkdir(dirname(dirname(path)), { recursive: true });
-        await mkdir(dirname(path), { recursive: true, mode: 0o700 });
+        await mkdirDurably(dirname(dirname(path)));
+        await mkdirDurably(dirname(path), 0o700);
         if (await createDurably(path, value, 0o600)) written.push(file);
       } catch (error) {
         warnings.push(

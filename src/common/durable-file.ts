@@ -1,6 +1,7 @@
 import { constants } from 'node:fs';
-import { link, open, rename, rm } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { link, mkdir, open, rename, rm } from 'node:fs/promises';
+import { dirname, resolve } from 'node:path';
+import { systemCodeOf } from './error.js';
 
 /**
  * Replaces a file atomically. Syncs the file and its directory, because rename(2) alone is not durable after a power
@@ -20,7 +21,7 @@ export async function createDurably(
   let isNew = true;
   await write(path, temporary, content, mode, async () => {
     await link(temporary, path).catch((error: unknown) => {
-      if (!(error instanceof Error && 'code' in error && error.code === 'EEXIST')) throw error;
+      if (systemCodeOf(error) !== 'EEXIST') throw error;
       isNew = false;
     });
     await rm(temporary, { force: true });
@@ -58,12 +59,33 @@ async function write(
   await syncFolderOf(path);
 }
 
-/** Makes the directory entry of a file durable. */
-export async function syncFolderOf(path: string): Promise<void> {
-  const folder = await open(dirname(path), 'r');
+/** Creates a directory and its missing parents durably. @returns false if it already exists */
+export async function mkdirDurably(path: string, mode = 0o777): Promise<boolean> {
+  const first = await mkdir(path, { recursive: true, mode });
+  if (first === undefined) return false;
+  for (let folder = resolve(path); folder.startsWith(resolve(first)); folder = dirname(folder))
+    await syncFolderOf(folder);
+  return true;
+}
+
+/** Removes a file, if it exists, so that a power cut does not bring it back. */
+export async function removeDurably(path: string): Promise<void> {
   try {
-    await folder.sync();
-  } finally {
-    await folder.close();
+    await rm(path);
+  } catch (error) {
+    if (systemCodeOf(error) === 'ENOENT') return;
+    throw error;
   }
+  await syncFolderOf(path);
+}
+
+/** Makes the directory entry of a file durable. */
+export function syncFolderOf(path: string): Promise<void> {
+  return syncPath(dirname(path));
+}
+
+/** Makes the contents and the times of a file or directory durable. */
+export async function syncPath(path: string): Promise<void> {
+  const file = await open(path, 'r');
+  await file.sync().finally(() => file.close());
 }

@@ -1,18 +1,19 @@
 // Files that hold a secret key.
 import { constants } from 'node:fs';
-import { link, mkdir, open, rename, rm } from 'node:fs/promises';
+import { link, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { mkdirDurably, syncFolderOf } from './durable-file.js';
 import { AgentError, messageOf, systemCodeOf } from './error.js';
 import { limits } from './limits.js';
 
 /**
- * Atomically creates a key file with mode 0600.
+ * Creates a key file with mode 0600, atomically and durably.
  * @throws AgentError refused: the file exists and `replace` is false; not-permitted: the write failed
  */
 export async function writeKeyFile(path: string, content: string | Buffer, replace: boolean): Promise<void> {
   const temporary = `${path}.${process.pid}.new`;
   try {
-    await mkdir(dirname(path), { recursive: true, mode: 0o755 });
+    await mkdirDurably(dirname(path), 0o755);
     const file = await open(temporary, 'wx', 0o600);
     try {
       // The umask may have removed the owner's permissions.
@@ -24,6 +25,8 @@ export async function writeKeyFile(path: string, content: string | Buffer, repla
     }
     // Unlike rename(2), link(2) fails if the file exists.
     await (replace ? rename(temporary, path) : link(temporary, path).catch(refuseTaken(path)));
+    await rm(temporary, { force: true });
+    await syncFolderOf(path);
   } catch (error) {
     if (error instanceof AgentError) throw error;
     throw new AgentError(

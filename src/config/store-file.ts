@@ -1,8 +1,8 @@
 // Inspects and creates this node's file of a device store.
 import { existsSync } from 'node:fs';
-import { mkdir, rm, stat, truncate, utimes, writeFile } from 'node:fs/promises';
+import { stat, truncate, utimes, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { createDurably } from '../common/durable-file.js';
+import { createDurably, mkdirDurably, removeDurably, syncPath } from '../common/durable-file.js';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
 import type { StoreSummary } from '../common/store-summary.js';
 import type { Nvram } from '../domain/vm.js';
@@ -39,7 +39,7 @@ export async function prepareStore(
         await (store.name === 'tpm' ? initialTpm(store, engine) : initialNvram(store)),
       );
       // The bitmap describes the previous contents.
-      await rm(bitmap, { force: true });
+      await removeDurably(bitmap);
     }
     const summary = await summarizeStore(store);
     const isOnlyCopy = summary.contents !== 'template' && summary.contents !== 'imported';
@@ -79,11 +79,12 @@ async function initialize(
 ): Promise<void> {
   // The other node may be about to boot from a shared blank file.
   if (existing?.data.equals(initial.data)) return;
-  await mkdir(dirname(path), { recursive: true, mode: 0o755 });
+  await mkdirDurably(dirname(path), 0o755);
   // Two nodes may initialize a shared file at once. Neither may replace the inode that the other has seen.
   if (existing) {
     await truncate(path, initial.data.length);
     await writeFile(path, initial.data, { flag: 'r+', flush: true });
   } else if (!(await createDurably(path, initial.data, 0o600))) return;
   await utimes(path, initial.modified_s, initial.modified_s);
+  await syncPath(path);
 }

@@ -1,7 +1,8 @@
 // The contents of the TPM state file, and libvirt's state from which it starts.
 import { constants } from 'node:fs';
-import { access, mkdir, writeFile } from 'node:fs/promises';
+import { access, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { mkdirDurably, syncFolderOf } from '../common/durable-file.js';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
 import { TEMPLATE_SUMMARY, type StoreSummary } from '../common/store-summary.js';
 import type { Tpm } from '../domain/vm.js';
@@ -86,8 +87,9 @@ export async function initialTpm(tpm: Tpm, engine: string): Promise<StoreImage> 
     const message = `failed to import libvirt's TPM state; see docs/tpm.md: ${tpm.libvirt_directory}: ${messageOf(error)}`;
     throw new AgentError('missing-requirement', message, { cause: error });
   });
-  await mkdir(dirname(tpm.path), { recursive: true, mode: 0o755 });
+  await mkdirDurably(dirname(tpm.path), 0o755);
   const record = `${digestOf(data)} ${digestOf(libvirt.data)}\n`;
   await writeFile(conversionRecord(tpm), record, { mode: 0o600, flush: true });
+  await syncFolderOf(conversionRecord(tpm));
   return { ...libvirt, data };
 }

@@ -1,6 +1,6 @@
-import { mkdir, readdir, rename, rm, rmdir, stat, writeFile } from 'node:fs/promises';
+import { readdir, rename, rm, rmdir, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { writeDurably } from '../common/durable-file.js';
+import { mkdirDurably, writeDurably } from '../common/durable-file.js';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
 import { createOverlayImage } from '../host/images.js';
 import { openBackupFile } from './backup-file.js';
@@ -34,7 +34,7 @@ export class BackupDirectory {
   static async create(path: string, disks: readonly string[], xml: Uint8Array): Promise<BackupDirectory> {
     let directory: BackupDirectory | undefined;
     try {
-      const wasCreated = (await mkdir(path, { recursive: true, mode: 0o700 })) !== undefined;
+      const wasCreated = await mkdirDurably(path, 0o700);
       if ((await readdir(path)).some((name) => name !== 'lost+found'))
         throw new AgentError('refused', `${path} is not empty: choose a new directory`);
       directory = new BackupDirectory(path, disks, wasCreated);

@@ -1,8 +1,8 @@
 // Returns the TPM state to libvirt.
 import { existsSync } from 'node:fs';
-import { link, mkdir, utimes } from 'node:fs/promises';
+import { link, utimes } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { writeDurably } from '../common/durable-file.js';
+import { mkdirDurably, syncPath, writeDurably } from '../common/durable-file.js';
 import { AgentError, messageOf } from '../common/error.js';
 import { isBlank, readImage } from '../config/store-image.js';
 import { SWTPM_STATE, convertTpmState } from '../host/convert-tpm.js';
@@ -42,13 +42,14 @@ export async function exportTpm(vm: ConfiguredVm): Promise<Exported> {
     if (!image || isBlank(image)) throw new Error('the file is missing or blank; run this on the other node');
     const state = await convertTpmState(engineOf(vm), 'export', image.data);
     // libvirt gives the last directory to swtpm's user at each start. That user must be able to reach it.
-    await mkdir(dirname(tpm.libvirt_directory), { recursive: true, mode: 0o711 });
-    await mkdir(tpm.libvirt_directory, { recursive: true, mode: 0o700 });
+    await mkdirDurably(dirname(tpm.libvirt_directory), 0o711);
+    await mkdirDurably(tpm.libvirt_directory, 0o700);
     const previous = existsSync(file) ? freeName(file) : null;
     if (previous !== null) await link(file, previous);
     await writeDurably(file, state, 0o600);
     // A later time means that libvirt has run the guest.
     await utimes(file, image.modified_s, image.modified_s);
+    await syncPath(file);
     return { file, previous };
   } catch (error) {
     throw new AgentError('refused', `failed to export ${tpm.path}: ${messageOf(error)}`, { cause: error });

@@ -1,9 +1,10 @@
 // Writes the image of a backup to a guest disk with qemu-img.
 import { existsSync } from 'node:fs';
-import { mkdir, open, rename, rm, writeFile } from 'node:fs/promises';
+import { rename, rm, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { execa } from 'execa';
 import * as v from 'valibot';
+import { mkdirDurably, syncFolderOf, syncPath } from '../common/durable-file.js';
 import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { checkDiskAccess } from '../config/disk-access.js';
@@ -58,7 +59,7 @@ export async function createMissingImage(disk: NamedDisk, bytes: number): Promis
   const path = missingFile(disk);
   if (path === undefined) return false;
   const temporary = `${path}.kemari-new`;
-  await mkdir(dirname(path), { recursive: true, mode: 0o755 });
+  await mkdirDurably(dirname(path), 0o755);
   await rm(temporary, { force: true });
   // qemu-img would make the file readable for all users.
   await writeFile(temporary, '', { flag: 'wx', mode: 0o600 });
@@ -68,15 +69,10 @@ export async function createMissingImage(disk: NamedDisk, bytes: number): Promis
   for (let left = CALIBRATION_RETRIES; left > 0 && result.stderr.includes(CALIBRATION_ERROR); left--)
     result = await create();
   if (result.failed) throw failure(`failed to create ${path}`, result);
-  await flush(temporary);
+  await syncPath(temporary);
   await rename(temporary, path);
-  await flush(dirname(path));
+  await syncFolderOf(path);
   return true;
-}
-
-async function flush(path: string): Promise<void> {
-  const file = await open(path);
-  await file.sync().finally(() => file.close());
 }
 
 /**

@@ -1,9 +1,9 @@
 // The last pass of the selftest for each emulator and accelerator. `kemari doctor` compares it with the host.
-import { mkdir, readFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { release, version } from 'node:os';
 import { join } from 'node:path';
 import * as v from 'valibot';
-import { writeDurably } from '../common/durable-file.js';
+import { mkdirDurably, writeDurably } from '../common/durable-file.js';
 import { stateRoot, type Environment } from '../common/paths.js';
 import { queryVersion } from '../host/qemu.js';
 
@@ -41,6 +41,6 @@ export function isSameSetup(one: Pick<Pass, 'emulator' | 'accel'>, other: typeof
 
 export async function recordPass(latest: Pass, env: Environment): Promise<void> {
   const others = (await readPasses(env)).filter((one) => !isSameSetup(one, latest));
-  await mkdir(stateRoot(env), { recursive: true });
+  await mkdirDurably(stateRoot(env));
   await writeDurably(recordPath(env), `${JSON.stringify([...others, latest])}\n`, 0o644);
 }

@@ -1,7 +1,7 @@
 // What the agent reads and writes of the dirty bitmap files. The engine owns their format; see bitmap_file.rs.
-import { open, readdir, rm } from 'node:fs/promises';
+import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { writeDurably } from '../common/durable-file.js';
+import { removeDurably, writeDurably } from '../common/durable-file.js';
 import { systemCodeOf } from '../common/error.js';
 import type { ResourcePaths } from '../common/paths.js';
 
@@ -61,17 +61,15 @@ export async function lineageOf(paths: ResourcePaths, disk: string): Promise<str
 /** Declares the disk inconsistent until a resync completes. */
 export async function markInvalidated(paths: ResourcePaths, disk: string): Promise<void> {
   await writeDurably(bitmapPath(paths, disk), INVALIDATED, 0o600);
-  await rm(lineagePath(paths, disk), { force: true });
+  await removeDurably(lineagePath(paths, disk));
 }
 
 /** Forces a full resync from the disk with `label`. The disk keeps its lineage, so that the other copies accept it. */
 export async function markRestored(paths: ResourcePaths, disk: string, label: string): Promise<void> {
   const id = replicaIdOf(await readHeader(paths, disk));
   const path = bitmapPath(paths, disk);
-  await rm(lineagePath(paths, disk), { force: true });
-  await (id === undefined
-    ? rm(path, { force: true })
-    : writeDurably(path, `${RESTORED}${id}\n${label}`, 0o600));
+  await removeDurably(lineagePath(paths, disk));
+  await (id === undefined ? removeDurably(path) : writeDurably(path, `${RESTORED}${id}\n${label}`, 0o600));
 }
 
 function replicaIdOf(header: string): string | undefined {

@@ -1,8 +1,8 @@
 // DISK.lineage: which disk held the guest's data when this node last had the guest or its replica. A generation does not
 // show that the operator has since put a stale copy or another image in its place.
-import { readFile, rm } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { writeDurably } from '../common/durable-file.js';
+import { removeDurably, writeDurably } from '../common/durable-file.js';
 import { isStoreName } from '../common/store-summary.js';
 import type { ResourcePaths } from '../common/paths.js';
 import { BITMAP_SUFFIX, disksWithFile, lineageOf, lineagePath } from './bitmap-file.js';
@@ -46,7 +46,7 @@ async function writeRecords(
       await writeDurably(lineagePath(paths, disk), present, 0o600);
   const path = generationPath(paths);
   // The directory may be full. Records without a generation never expire, which is safe.
-  await writeDurably(path, String(generation), 0o600).catch(() => rm(path, { force: true }));
+  await writeDurably(path, String(generation), 0o600).catch(() => removeDurably(path));
 }
 
 /**

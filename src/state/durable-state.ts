@@ -1,6 +1,7 @@
-import { access, mkdir, open, readFile, rm } from 'node:fs/promises';
+import { access, readFile, rm } from 'node:fs/promises';
 import { readFileSync } from 'node:fs';
 import * as v from 'valibot';
+import { mkdirDurably } from '../common/durable-file.js';
 import { AgentError, messageOf, quote, systemCodeOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { ResourcePaths } from '../common/paths.js';
@@ -161,7 +162,7 @@ export class DurableStore {
   async write(state: DurableState): Promise<DurableState> {
     const next: DurableState = { ...state, version: state.journal === undefined ? 2 : 3, boot_id: bootId() };
     try {
-      await this.#createFolder();
+      await mkdirDurably(this.#paths.state_dir, 0o700);
       await writeWithReserve(this.#paths.state, `${JSON.stringify(next, null, 2)}\n`, 0o600);
     } catch (error) {
       throw new AgentError(
@@ -171,17 +172,6 @@ export class DurableStore {
       );
     }
     return next;
-  }
-
-  async #createFolder(): Promise<void> {
-    const created = await mkdir(this.#paths.state_dir, { recursive: true, mode: 0o700 });
-    if (created === undefined) return;
-    const parent = await open(`${created}/..`, 'r');
-    try {
-      await parent.sync();
-    } finally {
-      await parent.close();
-    }
   }
 }
 

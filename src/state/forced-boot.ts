@@ -1,8 +1,8 @@
 // forced-boot.json: what the last `kemari force-boot` on this node decided.
-import { mkdir, readFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
-import { writeDurably } from '../common/durable-file.js';
+import { mkdirDurably, writeDurably } from '../common/durable-file.js';
 import type { ResourcePaths } from '../common/paths.js';
 import type { DurableState } from './durable-state.js';
 
@@ -31,6 +31,6 @@ export async function readForcedBoot(paths: ResourcePaths): Promise<ForcedBoot |
 }
 
 export async function writeForcedBoot(paths: ResourcePaths, record: ForcedBoot): Promise<void> {
-  await mkdir(paths.state_dir, { recursive: true, mode: 0o700 });
+  await mkdirDurably(paths.state_dir, 0o700);
   await writeDurably(fileOf(paths), `${JSON.stringify(record, null, 2)}\n`, 0o600);
 }

@@ -1,6 +1,7 @@
 import { mkdir, readFile, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join, basename, dirname } from 'node:path';
 import * as v from 'valibot';
+import { removeDurably } from '../common/durable-file.js';
 import { engineSpec, type EngineSpec } from '../config/engine-spec.js';
 import { logLevels } from '../common/log-level.js';
 import { AgentError, messageOf, quote, systemCodeOf } from '../common/error.js';
@@ -73,7 +74,7 @@ async function removeStaleBitmaps({ state_dir }: ResourcePaths, { machine }: Eng
   const files = await readdir(state_dir).catch(() => []);
   const old = files.filter((name) => name.endsWith('.marks') && !used.has(join(state_dir, name)));
   const lineages = old.map((name) => `${basename(name, '.marks')}${LINEAGE_SUFFIX}`);
-  await Promise.all([...old, ...lineages].map((name) => rm(join(state_dir, name), { force: true })));
+  await Promise.all([...old, ...lineages].map((name) => removeDurably(join(state_dir, name))));
 }
 
 /** @throws AgentError not-running: nothing was started here. */

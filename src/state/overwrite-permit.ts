@@ -1,7 +1,7 @@
 // The permission for a resync to overwrite a disk with unknown data. The engine enforces it; see overwrite.rs.
-import { mkdir, readFile, rm } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { writeDurably } from '../common/durable-file.js';
+import { mkdirDurably, removeDurably, writeDurably } from '../common/durable-file.js';
 import { systemCodeOf } from '../common/error.js';
 import type { ResourcePaths } from '../common/paths.js';
 import { nameOfSource, type DiskSource } from '../domain/disk-source.js';
@@ -39,7 +39,7 @@ export async function permitOverwrite(
   engine: string,
   disks: readonly TargetDisk[],
 ): Promise<void> {
-  await mkdir(paths.state_dir, { recursive: true, mode: 0o700 });
+  await mkdirDurably(paths.state_dir, 0o700);
   for (const { name, source } of disks)
     await writeDurably(permitPath(paths, name), await labelOf(engine, source), 0o600);
 }
@@ -70,5 +70,5 @@ export async function refusedDisks<Disk extends TargetDisk>(
 }
 
 export async function revokePermit(paths: ResourcePaths, disk: string): Promise<void> {
-  await rm(permitPath(paths, disk), { force: true });
+  await removeDurably(permitPath(paths, disk));
 }

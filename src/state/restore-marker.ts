@@ -1,9 +1,9 @@
 // A file that exists while `kemari restore` writes the disks. It keeps a half-restored VM from starting.
 import { existsSync } from 'node:fs';
-import { mkdir, open, readFile, rm } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
-import { writeDurably } from '../common/durable-file.js';
+import { mkdirDurably, removeDurably, syncPath, writeDurably } from '../common/durable-file.js';
 import { AgentError } from '../common/error.js';
 import type { ResourcePaths } from '../common/paths.js';
 import { identify, isAlive } from '../common/process-identity.js';
@@ -42,21 +42,15 @@ export async function readUnfinishedRestore(paths: ResourcePaths): Promise<Unfin
 
 /** Records that this process restores the disks as `generation`. */
 export async function markRestoreIncomplete(paths: ResourcePaths, generation: number): Promise<void> {
-  await mkdir(paths.state_dir, { recursive: true, mode: 0o700 });
+  await mkdirDurably(paths.state_dir, 0o700);
   const record = { generation, process: identify(process.pid) };
   await writeDurably(markerOf(paths), `${JSON.stringify(record)}\n`, 0o600);
 }
 
 /** Also makes earlier deletions in the state directory durable, before the marker goes. */
 export async function clearRestoreMarker(paths: ResourcePaths): Promise<void> {
-  const folder = await open(paths.state_dir, 'r');
-  try {
-    await folder.sync();
-    await rm(markerOf(paths), { force: true });
-    await folder.sync();
-  } finally {
-    await folder.close();
-  }
+  await syncPath(paths.state_dir);
+  await removeDurably(markerOf(paths));
 }
 
 /** @throws AgentError refused */
