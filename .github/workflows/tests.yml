@@ -23,9 +23,10 @@ jobs:
       - id: plan
         name: Select the steps
         run: |
-          suites='["kvm", "kvm-log"]'
+          suites='["kvm", "kvm-log", "kvm-swap"]'
           [ "$GITHUB_EVENT_NAME" = push ] || suites=$(bash test/runner/ci.sh suites)
           steps=$(jq -c '["test", "selftest", "bench"] + map("suite " + .)' <<<"$suites")
+          [ "$GITHUB_EVENT_NAME" = push ] || steps=$(jq -c '. + ["advisories"]' <<<"$steps")
           echo "steps=$steps" >>"$GITHUB_OUTPUT"
 
   run:
@@ -54,7 +55,7 @@ jobs:
           node-version: 20
       - run: bash test/runner/ci.sh container
       - run: bash test/runner/ci.sh ${{ matrix.step }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         if: ${{ !cancelled() }}
         with:
           name: ${{ matrix.step }}

@@ -56,8 +56,10 @@ check clippy in_native cargo clippy --locked --workspace --all-targets -- -D war
 check clippy-fuzz in_fuzz cargo clippy --locked --all-targets --target-dir ../target -- -D warnings
 check shellcheck shell_check
 check cargo-deny dependencies policy
-check crate-advisories dependencies crate-advisories
-check npm-advisories dependencies npm-advisories
+# A new advisory must not fail an unrelated change, so these checks run only on request.
+for name in crate-advisories npm-advisories; do
+  if [[ $name == "$only" ]]; then check "$name" dependencies "$name"; else names+=("$name"); fi
+done
 
 if [[ -n $only$skip && " ${names[*]} " != *" $only$skip "* ]]; then
   echo "unknown check \"$only$skip\"; choose from: ${names[*]}" >&2

@@ -12,6 +12,7 @@ usage() {
 		  container    prepares a new container for the other steps
 		  suites       prints the names of the long suites as a JSON array
 		  test         runs npm test
+		  advisories   looks up security advisories for the crates and the npm packages
 		  suite NAME   runs a long suite
 		  selftest     runs kemari selftest, and writes cache/reports/selftest.json
 		  bench        runs the KVM benchmark, and writes cache/bench/bench.json
@@ -49,6 +50,12 @@ case $#:${1:-} in
 	;;
 1:suites) bash "$here/build.sh" modules >&2 && node "$here/bundled.mjs" runner names ;;
 1:test) check_kvm && npm test ;;
+1:advisories)
+	# Unlike the lint, this step fails if a database is unreachable.
+	code=0
+	for step in npm-advisories install crate-advisories; do bash packaging/build/dependencies.sh "$step" || code=1; done
+	exit "$code"
+	;;
 2:suite) check_kvm && npm run test:long -- "$2" ;;
 1:selftest)
 	check_kvm

@@ -11,6 +11,7 @@ const FILES = {
   'test/runner/requirements.sh': 'require_kvm() { [ -n "${KVM:-}" ] || { echo no KVM; return 1; }; }',
   'test/runner/run.sh': 'echo "run.sh $*"',
   'test/host-vm/run.sh': 'echo host VM; shift; KVM=1 KEMARI_IN_HOST_VM=1 exec "$@"',
+  'packaging/build/dependencies.sh': 'echo "$1"; [ "$1" != "${FAILS:-}" ]',
   'bin/npm': '#!/bin/sh\necho "npm $*"; exit "${CODE:-0}"',
   'dist/kemari': '#!/bin/sh\necho "{\\"accel\\":\\"${ACCEL:-kvm}\\"}"; exit "${CODE:-0}"',
 };
@@ -50,6 +51,12 @@ test('a selftest that falls back to TCG fails, and keeps its report', async () =
 test('--host-vm builds on this machine, and runs the selftest in the host VM', async () => {
   const stdout = `run.sh setup\nhost VM\n${REPORT}`;
   expect(await ci('--host-vm selftest')).toMatchObject({ exitCode: 0, stdout, report: REPORT });
+});
+
+test('the step advisories needs no KVM, and makes both lookups even if one fails', async () => {
+  const stdout = 'npm-advisories\ninstall\ncrate-advisories';
+  expect(await ci('advisories')).toMatchObject({ exitCode: 0, stdout });
+  expect(await ci('advisories', { FAILS: 'npm-advisories' })).toMatchObject({ exitCode: 1, stdout });
 });
 
 test.for(['dance', 'suite', 'test kvm'])('"%s" is refused', async (line) => {
