@@ -153,7 +153,7 @@ test.for([
 test('npm test builds only the small guest, and an engine suite needs no release build or cluster', () => {
   expect(suiteNeeds([DEFAULT_SUITE]).targets).toEqual(['guest', 'build']);
   const engine = suiteNeeds(longSuites(['engine']));
-  expect(engine.targets).toEqual(['guest']);
+  expect(engine.targets).toEqual(['guest', 'guest-stress']);
   expect(engine.packages).not.toContain('pacemaker');
 });
 
@@ -185,4 +185,5 @@ test('a test that selects kvm-log itself runs once on each kernel', () => {
     SUITES.filter((suite) => suite.kvm && runsTest(suite, 'qemu', name)).map((suite) => suite.name);
   expect(suitesOf('kvm::dirty_log::a')).toEqual(['kvm', 'kvm-log-6.1']);
   expect(suitesOf('kvm::clocks::a')).toEqual(['kvm', 'kvm-log', 'kvm-log-6.1']);
+  expect(suitesOf('kvm_swap::a')).toEqual(['kvm-log-6.1', 'kvm-swap']);
 });

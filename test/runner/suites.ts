@@ -9,10 +9,12 @@ export type Image =
   | 'guest-disk'
   | 'guest-libvirt'
   | 'guest-agent'
+  | 'guest-stress'
   | 'guest-tpm'
   | 'debian-13'
   | 'debian-13-clients'
   | 'host-vm'
+  | 'host-vm-intel'
   | 'host-vm-systemd'
   | 'host-vm-xen'
   | 'last-release'
@@ -136,7 +138,8 @@ export const LONG_SUITES: readonly Suite[] = [
   {
     name: 'engine',
     description: 'The engine on QEMU: startup, replication link, checkpoints, guest time',
-    packages: [],
+    packages: ['stress-ng'],
+    images: ['guest-stress'],
     qemu: [''],
   },
   {
@@ -208,8 +211,8 @@ export const LONG_SUITES: readonly Suite[] = [
   {
     name: 'kvm',
     description: 'Linux guests under KVM, in an emulated host VM if this machine has no KVM',
-    packages: ['ovmf'],
-    images: ['guest-pc'],
+    packages: ['ovmf', 'stress-ng'],
+    images: ['guest-pc', 'guest-stress'],
     qemu: ['kvm_'],
     repeats: modules('kvm'),
     kvm: {},
@@ -217,22 +220,37 @@ export const LONG_SUITES: readonly Suite[] = [
   {
     name: 'kvm-log',
     description: 'The suite kvm with tracker=kvm-log',
-    packages: ['ovmf'],
-    images: ['guest-pc'],
+    packages: ['ovmf', 'stress-ng'],
+    images: ['guest-pc', 'guest-stress'],
     qemu: [],
     repeats: ['kvm_', ...modules('kvm')],
-    // These tests use kvm-log in the suite kvm too.
-    omits: [...modules('kvm::dirty_log', 'kvm_log'), 'kvm::no_page_that', 'kvm_swap::kvm_log_'],
+    // The suites kvm and kvm-swap already cover these tests with kvm-log.
+    omits: [...modules('kvm::dirty_log', 'kvm_log', 'kvm_swap'), 'kvm::no_page_that'],
     kvm: { tracker: 'kvm-log' },
   },
   {
     name: 'kvm-log-6.1',
     description: "The suite kvm with tracker=kvm-log on Debian 12's own kernel, in the host VM",
-    packages: [],
-    images: ['guest-pc'],
+    packages: ['stress-ng'],
+    images: ['guest-pc', 'guest-stress'],
     qemu: [],
     repeats: ['kvm_', ...modules('kvm')],
     kvm: { kernel: 'debian-12', tracker: 'kvm-log' },
+  },
+  {
+    name: 'kvm-swap',
+    description: 'Guests and replicas on a host that swaps, in the host VM',
+    packages: [],
+    qemu: modules('kvm_swap'),
+    kvm: { kernel: 'debian-13' },
+  },
+  {
+    name: 'intel',
+    description: 'kemari selftest under KVM with VMX and PML, on an Intel host that Bochs emulates',
+    packages: ['debootstrap', 'e2fsprogs', 'xz-utils', 'kmod', 'xorriso'],
+    images: ['host-vm-intel'],
+    memory_mib: 3600,
+    vitest: [scenarios('intel')],
   },
   {
     name: 'kvm-cluster',

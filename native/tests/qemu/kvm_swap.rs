@@ -45,7 +45,7 @@ fn fill_ram(qemu: u32) {
 #[test]
 fn kvm_log_misses_no_write_to_ram_that_is_swapped_out() {
     if !is_in_host_vm() {
-        return skip("the test would change this host's swap; run `npm run test:long -- kvm`");
+        return skip("the test would change this host's swap; run `npm run test:long -- kvm-swap`");
     }
     in_lab(|lab| {
         shell(SWAP_ON);
@@ -64,7 +64,7 @@ fn kvm_log_misses_no_write_to_ram_that_is_swapped_out() {
 #[test]
 fn memory_pressure_does_not_swap_out_the_replica() {
     if !is_in_host_vm() {
-        return skip("the test would change this host's swap; run `npm run test:long -- kvm`");
+        return skip("the test would change this host's swap; run `npm run test:long -- kvm-swap`");
     }
     in_lab(|lab| {
         let secondary = |node| {

@@ -235,7 +235,8 @@ pub fn debian_image() -> PathBuf {
     image("KEMARI_TEST_GUEST_DEBIAN", "guest-debian")
 }
 
-fn image(variable: &str, name: &str) -> PathBuf {
+/// The folder of the image `name`, unless the environment `variable` names another.
+pub fn image(variable: &str, name: &str) -> PathBuf {
     let folder = std::env::var_os(variable).map_or_else(
         || {
             Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -247,7 +248,7 @@ fn image(variable: &str, name: &str) -> PathBuf {
     for file in ["vmlinuz", "initrd.gz"] {
         assert!(
             folder.join(file).is_file(),
-            "a guest is missing ({}): build it with `bash test/{name}/build.sh`, or set {variable} to the folder that \
+            "a guest is missing ({}): build it with `bash test/runner/build.sh {name}`, or set {variable} to the folder that \
              holds vmlinuz and initrd.gz",
             folder.join(file).display()
         );
