@@ -233,6 +233,10 @@ impl Storage for Disks {
         marked(&self.shared.stores).all(|marks| marks.copy().is_consistent)
     }
 
+    fn check_locks(&self) -> Result<(), StoreError> {
+        self.shared.stores.iter().try_for_each(Store::check_lock)
+    }
+
     fn take_over(&self, last: &Writes, others: OtherHolders) -> Result<(), TakeOverError> {
         match others {
             OtherHolders::Gone | OtherHolders::Closed => self.store_received()?,

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::backend::lock::{LockHolder, OtherHolders};
+use super::backend::lock::OtherHolders;
 use super::backend::store_error::StoreError;
 use super::backend::writeback_error::WritebackError;
 use super::changes::record::ChangeRecord;
@@ -30,14 +30,6 @@ pub enum TakeOverError {
     Write(#[from] WritebackError),
 }
 
-impl TakeOverError {
-    /// Whether the error may be transient, because another host's lock may be about to expire.
-    pub fn is_transient(&self) -> bool {
-        let user = LockHolder::Elsewhere;
-        matches!(self, Self::Open(StoreError::InUse { user: found, .. }) if *found == user)
-    }
-}
-
 /// The disks of one guest. Methods do not block unless documented otherwise.
 pub trait Storage: DiskReplicas {
     /// The sizes in bytes, indexed by disk number.
@@ -45,6 +37,14 @@ pub trait Storage: DiskReplicas {
 
     /// Whether all local disk replicas are consistent.
     fn are_consistent(&self) -> bool;
+
+    /// Tests the image locks of the closed backends without taking them. Blocks while the storage hangs.
+    ///
+    /// # Errors
+    /// If another process has a conflicting lock, or an image cannot be opened.
+    fn check_locks(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
 
     /// Opens the backends and replays the last epoch before the guest resumes on this host. Blocks until the data is
     /// durable.

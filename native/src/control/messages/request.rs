@@ -46,6 +46,8 @@ pub enum Command {
         /// Where an earlier engine has left the journal. A primary merges its own.
         path: PathBuf,
     },
+    /// Answer `disk-unavailable` if another process has an image lock that would fail a cold start. Takes no lock.
+    CheckDiskLocks {},
     /// Run the guest.
     Promote {
         /// Cold start or resume from the replica.

@@ -44,7 +44,7 @@ pub enum LockHolder {
 impl fmt::Display for LockHolder {
     fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
         to.write_str(match self {
-            Self::Here => "by another local process: find it with `lslocks` and stop it",
+            Self::Here => "by another local process (see lslocks): if that is another VM, give this VM its own disk",
             Self::Elsewhere => {
                 "on another host; if that host failed, wait 1-2 min for its lock to expire"
             }
@@ -80,8 +80,7 @@ impl Lock {
         others: OtherHolders,
     ) -> io::Result<Result<Option<Self>, LockHolder>> {
         let file = File::open(path)?;
-        let permissions: &[u32] = if read_only { &[READ] } else { &[READ, WRITE] };
-        let ours = permissions
+        let ours = permissions(read_only)
             .iter()
             .map(|permission| PERMISSION_BASE + permission);
         let ours: Vec<_> = ours
@@ -91,39 +90,66 @@ impl Lock {
         if ours.iter().any(|byte| share(&file, *byte).is_err()) {
             return Ok(Ok(None));
         }
-        let theirs = permissions.iter().map(|permission| DENY_BASE + permission);
-        let mut theirs =
-            theirs.chain([WRITE, RESIZE].map(|permission| PERMISSION_BASE + permission));
-        if others != OtherHolders::Live
-            || !theirs.any(|byte| is_locked(&file, byte).unwrap_or(false))
-        {
+        if others != OtherHolders::Live || !has_conflict(&file, read_only) {
             return Ok(Ok(Some(Self { file, bytes: ours })));
         }
         for byte in ours {
             free(&file, byte)?;
         }
-        Ok(Err(if is_locked_here(&file)? {
-            LockHolder::Here
-        } else {
-            LockHolder::Elsewhere
-        }))
+        holder_of(&file).map(Err)
+    }
+
+    /// Returns the holder of a lock that conflicts with [`Lock::take`]. Takes no lock, which could fail another host's boot.
+    ///
+    /// # Errors
+    /// If the image cannot be opened.
+    pub fn holder(path: &Path, read_only: bool) -> io::Result<Option<LockHolder>> {
+        let file = File::open(path)?;
+        (has_conflict(&file, read_only).then(|| holder_of(&file))).transpose()
     }
 }
 
-/// Whether a local process holds any lock on `file`.
-fn is_locked_here(file: &File) -> io::Result<bool> {
+fn permissions(read_only: bool) -> &'static [u32] {
+    if read_only { &[READ] } else { &[READ, WRITE] }
+}
+
+fn has_conflict(file: &File, read_only: bool) -> bool {
+    let denied = permissions(read_only)
+        .iter()
+        .map(|permission| DENY_BASE + permission);
+    let mut theirs = denied.chain([WRITE, RESIZE].map(|permission| PERMISSION_BASE + permission));
+    theirs.any(|byte| is_locked(file, byte).unwrap_or(false))
+}
+
+/// Tells whether a local process holds any lock on `file`.
+fn holder_of(file: &File) -> io::Result<LockHolder> {
     let found = file.metadata()?;
     let (major, minor) = (major(found.dev()), minor(found.dev()));
     let name = format!("{major:02x}:{minor:02x}:{}", found.ino());
     let locks = fs::read_to_string("/proc/locks")?;
-    Ok(locks
-        .lines()
-        .any(|lock| lock.split_whitespace().any(|field| field == name)))
+    Ok(if locks.split_whitespace().any(|field| field == name) {
+        LockHolder::Here
+    } else {
+        LockHolder::Elsewhere
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_holder_is_reported_only_while_its_lock_conflicts() {
+        let image = tempfile::NamedTempFile::new().expect("a file");
+        let holder = |read_only| Lock::holder(image.path(), read_only).expect("open");
+        let reader = Lock::take(image.path(), true, OtherHolders::Live).expect("open");
+        assert_eq!(
+            (holder(true), holder(false)),
+            (None, Some(LockHolder::Here))
+        );
+        drop(reader);
+        assert_eq!(holder(false), None);
+    }
 
     #[test]
     fn a_copy_of_the_descriptor_does_not_keep_the_lock() {

@@ -230,6 +230,22 @@ impl Store {
         }
     }
 
+    /// Tests the image lock of a closed backend without taking it.
+    ///
+    /// # Errors
+    /// [`StoreError::InUse`], or [`StoreError::Open`] if the image cannot be read.
+    pub fn check_lock(&self) -> Result<(), StoreError> {
+        let Some(path) = self.place.file().filter(|_| !self.is_open()) else {
+            return Ok(());
+        };
+        let store = self.name();
+        match Lock::holder(path, self.read_only) {
+            Ok(None) => Ok(()),
+            Ok(Some(user)) => Err(StoreError::InUse { store, user }),
+            Err(source) => Err(StoreError::Open { store, source }),
+        }
+    }
+
     /// Opens the backend for guest I/O.
     ///
     /// # Errors

@@ -67,7 +67,9 @@ impl<P: Ports> Primary<P> {
             Command::TakeOverDisks { .. } if matches!(self.output.mode(), Mode::Parked) => {
                 self.check_disks(reply);
             }
-            Command::TakeOverDisks { .. } => reply.error(ErrorCode::WrongRole, ALREADY_HAS_GUEST),
+            Command::TakeOverDisks { .. } | Command::CheckDiskLocks {} => {
+                reply.error(ErrorCode::WrongRole, ALREADY_HAS_GUEST);
+            }
             // The control thread has started the merge already.
             Command::MergeJournal { .. } => reply.ok(OkBody::Empty),
             Command::Promote {

@@ -2,7 +2,7 @@
 
 use super::StepOutcome::Leave;
 use super::checks::{Refusal, refuse_cold, refuse_outdate};
-use super::disks::{merge_journal, refuse_disks};
+use super::disks::{merge_journal, refuse_disks, refuse_locked};
 use super::{Engine, Fatal, Next, Ports, Secondary, StepOutcome};
 use crate::control::{Command, ErrorCode, OkBody, PendingCommand, PromoteMode, ReplyHandle};
 use crate::guest::{Devices, RunControl};
@@ -24,6 +24,7 @@ impl<P: Ports> Secondary<P> {
                 self.disks.use_journal(self.guest.disks(), journal);
                 answer(self.prepare_hot(engine, generation, connections), reply);
             }
+            Command::CheckDiskLocks {} => answer(refuse_locked(engine, self.guest.disks()), reply),
             Command::MergeJournal { path } => {
                 let refusal = refuse_cold(engine, &self.replica, &self.peer);
                 answer(

@@ -204,6 +204,12 @@ pub fn refuse_disks<P: Ports>(engine: &Engine<P>, disks: &impl Storage) -> Refus
     refusal
 }
 
+/// Looks for a lock that would fail a cold start. Opens no disk for writing, because another node may be booting the guest.
+pub fn refuse_locked<P: Ports>(engine: &Engine<P>, disks: &impl Storage) -> Refusal {
+    let error = while_blocked(engine, || disks.check_locks()).err()?;
+    Some((ErrorCode::DiskUnavailable, report::chain(&error)))
+}
+
 /// Starts the merge of the failover journal at `path`, and refuses until it has ended.
 pub fn merge_journal<P: Ports>(engine: &Engine<P>, disks: &impl Storage, path: &Path) -> Refusal {
     match while_blocked(engine, || disks.recover_journal(path)) {
@@ -257,11 +263,6 @@ fn open<P: Ports>(
         engine.spec.resource,
         report::chain(&error)
     );
-    // Prefer a retryable error, because a failed promotion would destroy the last copy of the guest.
-    let code = if others != OtherHolders::Live || error.is_transient() {
-        ErrorCode::DiskUnavailable
-    } else {
-        ErrorCode::EngineFailed
-    };
-    Some((code, message))
+    // This code tells the supervisor that nothing has changed, so it can retry or let another node boot the guest.
+    Some((ErrorCode::DiskUnavailable, message))
 }
