@@ -173,6 +173,7 @@ test('only the listed modules spawn processes', async () => {
     'cli/drill/ping.ts',
     'cli/drill/relay-client.ts',
     'cli/guest/console.ts',
+    'config/ceph-capability.ts',
     'disks/copy-process.ts',
     'disks/digest-source.ts',
     'disks/write-image.ts',

@@ -225,6 +225,10 @@ export const limits = {
   primary_check_first_ms: 3_000,
   /** Interval for trying a passphrase again that has failed, if no file has changed. */
   unlock_retry_ms: 60_000,
+  /** How long a passed check of a Ceph user's capabilities holds. Each check adds a line to Ceph's audit log. */
+  ceph_recheck_ms: 300_000,
+  /** Timeout of that check. It ends before the next check of the replica is due. */
+  ceph_check_ms: 10_000,
   /** One read of the domain XML, which may be on a network file system that hangs. */
   domain_read_ms: 2_000,
   /** One smartctl call. A failing disk may never answer. */

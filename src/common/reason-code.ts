@@ -6,6 +6,7 @@ export const reasonCodes = [
   'no-space',
   'foreign-disk',
   'storage-differs',
+  'ceph-blocklist',
   // The supervisor sets these.
   'slow-link',
   'guest-unreachable',

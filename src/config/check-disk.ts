@@ -2,12 +2,17 @@
 import { monotonic } from '../common/clock.js';
 import { limits } from '../common/limits.js';
 import { isEncrypted, isRaw, nameOfSource, secretFilesOf, type BaseImage } from '../domain/disk-source.js';
-import { readHeaders, whyUnopenable } from '../host/images.js';
-import { isReachable, stampOf, type FileStamp } from '../host/reachable.js';
-import { locationOf } from './disk-location.js';
+import { readHeaders, whyUnopenable, whyUnwritable } from '../host/images.js';
+import { isReachable, isReadOnlyDevice, stampOf, type FileStamp } from '../host/reachable.js';
+import { containerOf, locationOf } from './disk-location.js';
 import type { MachineSpec } from './machine-spec.js';
 
 type Disk = MachineSpec['disks'][number];
+
+/** Whether the server of a shared disk can let the primary write, but not this host. Both nodes are the same Ceph user. */
+function hasAccessByHost({ source, read_only, marks }: Disk): boolean {
+  return !read_only && marks === null && (source.kind === 'nbd' || source.kind === 'iscsi');
+}
 
 /** The repeated check of one disk. */
 export class DiskCheck {
@@ -54,6 +59,8 @@ export class DiskCheck {
         const isReplica = isOwn && disk.marks !== null;
         if ((stamp.is_device || !isReplica) && !(await isReachable(source.path, stamp)))
           return `${unreachable} does not answer`;
+        if (access === 'writable' && stamp.is_device && (await isReadOnlyDevice(source.path)))
+          return `is read-only on this host: make the device ${source.path} writable`;
         if (this.#isLost)
           return `was replaced or truncated on this host: put the original ${source.path} back`;
       }
@@ -63,6 +70,9 @@ export class DiskCheck {
       if ('why' in headers) return `${unreachable}: ${headers.why}`;
       inputs.push(headers.details);
     }
+    const refusal = !is_open && hasAccessByHost(disk) ? await whyUnwritable(containerOf(disk)) : undefined;
+    if (refusal !== undefined)
+      return `cannot be opened for writing (${refusal}): give this host write access on the server`;
     return isEncrypted(disk) ? await this.#unlock(disk, JSON.stringify(inputs)) : undefined;
   }
 

@@ -1,17 +1,21 @@
 // Checks the entries of `promotion-needs.ts` on this host.
 import { once } from 'node:events';
 import { createServer } from 'node:net';
+import { monotonic } from '../common/clock.js';
 import { messageOf, systemCodeOf } from '../common/error.js';
+import { limits } from '../common/limits.js';
+import type { Problem } from '../common/reason-code.js';
+import type { RbdSource } from '../domain/disk-source.js';
 import { listeningPorts } from '../host/listening-ports.js';
 import { isLocalFileSystem, mountContaining } from '../host/mounts.js';
 import { isReachable, stampOf } from '../host/reachable.js';
+import { cephUserOf, mayBreakLock } from './ceph-capability.js';
 import { DiskCheck } from './check-disk.js';
 import type { Need } from './promotion-needs.js';
 
-export interface UnmetNeed {
+export interface UnmetNeed extends Problem {
   /** A promotion would fail. Otherwise the guest would resume with its disks and its connections. */
   readonly is_fatal: boolean;
-  readonly reason: string;
   /** The file of a disk is missing or replaced. */
   readonly is_lost?: true;
 }
@@ -23,6 +27,8 @@ export function isEssential({ kind }: Need): boolean {
 
 export class NeedChecker {
   readonly #disks = new Map<string, DiskCheck>();
+  /** By the name of the need: until when a passed check of the Ceph user holds. */
+  readonly #permittedUntil = new Map<string, number>();
 
   /** See {@link DiskCheck.forgetFile}. */
   forgetFiles(): void {
@@ -34,6 +40,8 @@ export class NeedChecker {
    * @param runs_guest the guest runs on this host
    */
   async check(need: Need, runs_guest = false): Promise<UnmetNeed | undefined> {
+    if (need.kind === 'lock-break')
+      return runs_guest ? undefined : await this.#checkLockBreak(need.name, need.source);
     const why = await this.#whyUnmet(need, runs_guest).catch(
       (error: unknown) => `cannot be checked on this host: ${messageOf(error)}`,
     );
@@ -43,7 +51,25 @@ export class NeedChecker {
     return { is_fatal, reason: `${need.name} ${why}`, ...(is_lost && { is_lost }) };
   }
 
-  async #whyUnmet(need: Need, runs_guest: boolean): Promise<string | undefined> {
+  async #checkLockBreak(name: string, source: RbdSource): Promise<UnmetNeed | undefined> {
+    if (monotonic() < (this.#permittedUntil.get(name) ?? 0)) return undefined;
+    try {
+      if (await mayBreakLock(source)) {
+        this.#permittedUntil.set(name, monotonic() + limits.ceph_recheck_ms);
+        return undefined;
+      }
+    } catch (error) {
+      // The check of the disk reports a cluster that does not answer.
+      return { is_fatal: false, reason: `${name} cannot be checked on this host: ${messageOf(error)}` };
+    }
+    const reason = `${name} cannot be broken: give the Ceph user ${cephUserOf(source)} the capability mon 'profile rbd'`;
+    return { is_fatal: true, reason, cause: { code: 'ceph-blocklist' } };
+  }
+
+  async #whyUnmet(
+    need: Exclude<Need, { kind: 'lock-break' }>,
+    runs_guest: boolean,
+  ): Promise<string | undefined> {
     switch (need.kind) {
       case 'disk': {
         const check = this.#disks.get(need.name) ?? new DiskCheck();

@@ -1,11 +1,12 @@
 // What a promotion uses on this host that the waiting QEMU does not hold yet. Pure.
 import { dirname } from 'node:path';
-import { isRaw } from '../domain/disk-source.js';
+import { isRaw, type RbdSource } from '../domain/disk-source.js';
 import type { MachineSpec } from './machine-spec.js';
 
 /** `check-need.ts` checks each kind. `name` appears in messages. */
 export type Need = { readonly name: string } & (
   | { readonly kind: 'disk'; readonly disk: MachineSpec['disks'][number] }
+  | { readonly kind: 'lock-break'; readonly source: RbdSource }
   | { readonly kind: 'medium' | 'program' | 'socket-directory'; readonly path: string }
   | { readonly kind: 'display'; readonly address: string; readonly port: number | null }
 );
@@ -22,7 +23,7 @@ type Use = 'none' | 'held' | 'network' | ((machine: MachineSpec) => readonly Nee
 /** The type makes a new part of the machine an error until it is listed here. */
 const USES: Readonly<Record<keyof MachineSpec, Use>> = {
   // This includes the UEFI variables and the TPM state. A promotion also reopens a replicated disk.
-  disks: ({ disks }) => disks.map((disk, index) => ({ kind: 'disk', name: nameOfDisk(disk, index), disk })),
+  disks: ({ disks }) => disks.flatMap(needsOfDisk),
   storage_daemon: ({ disks, storage_daemon: path }) =>
     disks.every(isRaw) ? [] : [{ kind: 'program', name: path, path }],
   // QEMU has the image open, but reads its size again after the load.
@@ -71,6 +72,14 @@ const USES: Readonly<Record<keyof MachineSpec, Use>> = {
 
 export function promotionNeeds(machine: MachineSpec): Need[] {
   return Object.values(USES).flatMap((use) => (typeof use === 'function' ? use(machine) : []));
+}
+
+function needsOfDisk(disk: MachineSpec['disks'][number], index: number): Need[] {
+  const [name, { source }] = [nameOfDisk(disk, index), disk];
+  const needs: Need[] = [{ kind: 'disk', name, disk }];
+  if (source.kind === 'rbd' && !disk.read_only && disk.marks === null)
+    needs.push({ kind: 'lock-break', name: `the lock of ${name}`, source });
+  return needs;
 }
 
 /** A device store has no target name, and neither has a disk of release 0.2.0. */

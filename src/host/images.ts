@@ -61,6 +61,13 @@ export async function whyUnopenable(disk: DiskLocation): Promise<string | undefi
   return timedOut ? 'the storage does not answer' : reasonIn(stderr);
 }
 
+/** Opens raw storage for writing, and returns QEMU's reason if that fails. Writes nothing, and has no timeout. */
+export async function whyUnwritable(raw: DiskLocation): Promise<string | undefined> {
+  const args = ['-c', 'quit', ...imageArguments(raw)];
+  const { exitCode, stderr } = await execa('qemu-io', args, { reject: false, stdin: 'ignore' });
+  return exitCode === 1 ? reasonIn(stderr).replace(/^qemu-io: (can't open.*}: )?/, '') : undefined;
+}
+
 const formatDetails = v.array(v.object({ 'format-specific': v.optional(v.unknown()) }));
 
 /**

@@ -21,6 +21,13 @@ export async function stampOf(
   return { is_device: type === 'b', inode, bytes: Number(bytes), changed };
 }
 
+/** The permissions of a device node do not show that the device itself is write-protected. */
+export async function isReadOnlyDevice(path: string): Promise<boolean> {
+  const args = ['--nodeps', '--noheadings', '--output=RO', path];
+  const { stdout } = await execa('lsblk', args, { reject: false, stdin: 'ignore', stderr: 'ignore' });
+  return stdout.trim() === '1';
+}
+
 /**
  * Whether the storage behind a file answers. File attributes may be cached while the file server is down, but statfs(2)
  * contacts the server. A device node remains after its storage is lost, so it is read, without the page cache.

@@ -8,6 +8,9 @@ const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string) => 
     `check the disk paths on both nodes; if they are right, run on ${node}: kemari invalidate ${resource}`,
   'storage-differs': () =>
     'mount the same storage on both nodes, or follow "Local disks without disk_mode" in docs/troubleshooting.md',
+  // The command replaces all capabilities of the user.
+  'ceph-blocklist': () =>
+    "run ceph auth caps for that user, with mon 'profile rbd' and all its other capabilities from ceph auth get; Kemari retries automatically",
   'slow-link': () => 'check the speed, load and packet loss of the sync link (see docs/sizing.md)',
   'guest-unreachable': (node) =>
     `repair this on ${node}; the guest moves by itself if another node can take over and has this network`,

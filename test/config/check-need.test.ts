@@ -133,6 +133,41 @@ test('the server of a disk or of its base must answer', async () => {
   );
 });
 
+test('the server of a shared disk must let this host write', async () => {
+  await writeFile(at('vda'), Buffer.alloc(8192));
+  const unused = createServer().listen(0, '127.0.0.1');
+  await once(unused, 'listening');
+  const { port } = unused.address() as AddressInfo;
+  await once(unused.close(), 'close');
+  const options = [
+    ...['--daemonize', '--pidfile', at('pid'), '--blockdev', `file,node-name=vda,filename=${at('vda')}`],
+    ...['--nbd-server', `addr.type=inet,addr.host=127.0.0.1,addr.port=${port}`],
+    ...['on', 'off'].flatMap((it) => ['--export', `nbd,id=${it},name=${it},node-name=vda,writable=${it}`]),
+  ];
+  await execa('qemu-storage-daemon', options, { stdio: 'ignore' });
+  const pid = Number(readFileSync(at('pid'), 'utf8'));
+  onTestFinished(() => void process.kill(pid));
+  const check = (writable: string, read_only = false) =>
+    unmet(diskOf({ source: { kind: 'nbd', host: '127.0.0.1', port, export: writable }, read_only }));
+  expect([await check('on'), await check('off', true)]).toEqual(['', '']);
+  expect(await check('off')).toMatch(
+    /^fatal: guest disk vda cannot be opened for writing \([\w :-]+\): give this host/,
+  );
+});
+
+test('the device of a writable disk must not be write-protected', async (context) => {
+  await writeFile(at('vda'), Buffer.alloc(8192));
+  const args = ['--find', '--show', '--read-only', at('vda')];
+  const { failed, stdout: path } = await execa('losetup', args, { reject: false });
+  context.skip(failed, 'no loop device is available');
+  onTestFinished(async () => {
+    await execa('losetup', ['--detach', path]);
+  });
+  const source = { kind: 'local', path } as const;
+  expect(await unmet(diskOf({ source, read_only: true }))).toBe('');
+  expect(await unmet(diskOf({ source }))).toMatch(/^fatal: guest disk vda is read-only on this host/);
+});
+
 test('a lost CD-ROM image is fatal unless QEMU can still read it', async () => {
   const drive = (medium: string) => ({ cdroms: [{ bus: 'ide', medium, properties: {} } as const] });
   expect(await unmet(drive(at('a.iso')))).toMatch(/^warning: the CD-ROM image .*a.iso cannot be read/);

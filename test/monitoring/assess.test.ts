@@ -264,6 +264,7 @@ const REMEDIES: Record<ReasonCode, readonly [condition: keyof typeof REPORTS, no
       /^check the disk paths on both nodes; if they are right, run on n2: kemari invalidate vm1$/,
     ],
     'storage-differs': ['unprotected', ':n2', /Local disks without disk_mode/],
+    'ceph-blocklist': ['unready', '', /^run ceph auth caps .* mon 'profile rbd'/],
     'slow-link': ['unhealthy', '', /packet loss of the sync link/],
     'guest-unreachable': ['unhealthy', '', /^repair this on n1; the guest moves by itself/],
     'network-missing': ['unready', '', /^repair this on n2$/],

@@ -2,6 +2,7 @@ import type { Logger } from 'pino';
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
+import type { Cause } from '../../common/reason-code.js';
 import { isEssential, NeedChecker, type UnmetNeed } from '../../config/check-need.js';
 import type { MachineSpec } from '../../config/machine-spec.js';
 import { promotionNeeds, type Need } from '../../config/promotion-needs.js';
@@ -67,6 +68,11 @@ export class ReplicaWatch {
     // The other node would open the same wrong file of a shared disk.
     const isReplicated = (need: Need) => need.kind === 'disk' && need.disk.marks !== null;
     return this.#unmet(true, isReplicated).find(({ is_lost }) => is_lost)?.reason;
+  }
+
+  /** The reason code of a secondary's problem. */
+  get cause(): Cause | undefined {
+    return this.#survey?.error === undefined ? this.#unmet(true)[0]?.cause : undefined;
   }
 
   /** What the guest would lack after a successful promotion. */

@@ -54,7 +54,9 @@ export class ConditionReporter {
     const { health, replica, network } = this.#state;
     const network_problem = network.problem(engine) ?? undefined;
     const guest_problem = network_problem ?? health.view(engine).sick ?? this.#agent?.problem;
-    const replica_problem = this.#parts.stateStore.failure?.message ?? replica.problem ?? network_problem;
+    const unmet =
+      replica.problem === undefined ? undefined : { reason: replica.problem, cause: replica.cause };
+    const replica_problem = this.#parts.stateStore.failure?.message ?? unmet ?? network_problem;
     this.#history.see(conditionOf({ engine, guest_problem, replica_problem }), wallClock());
     // The reason code goes first, because a reader queries it after the protection attribute.
     this.#parts.store.update({ cause: formatCause(this.condition?.cause) });
