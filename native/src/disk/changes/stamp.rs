@@ -5,6 +5,7 @@ use std::fs::File;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
 
 use rustix::fs::OFlags;
 use xxhash_rust::xxh3::Xxh3;
@@ -22,12 +23,23 @@ pub struct Stamp(pub(in crate::disk) u128);
 impl Stamp {
     /// Returns `None` if a change could go unnoticed, as on a block device or a network export.
     pub fn of(store: &Store) -> Option<Self> {
+        Self::dated(store).map(|(stamp, _)| stamp)
+    }
+
+    /// Like [`Stamp::of`], and also returns the latest change time of the files.
+    pub(in crate::disk) fn dated(store: &Store) -> Option<(Self, SystemTime)> {
         let is_raw = matches!(store.location(), Location::Raw(_));
-        Self::of_file(store.location().file()?, is_raw, store.bytes())
+        Self::read(store.location().file()?, is_raw, store.bytes())
     }
 
     /// Like [`Stamp::of`], for an image that provides a disk of `disk_bytes`.
+    #[cfg(test)]
     pub(super) fn of_file(image: &Path, is_raw: bool, disk_bytes: u64) -> Option<Self> {
+        Self::read(image, is_raw, disk_bytes).map(|(stamp, _)| stamp)
+    }
+
+    fn read(image: &Path, is_raw: bool, disk_bytes: u64) -> Option<(Self, SystemTime)> {
+        let mut latest = SystemTime::UNIX_EPOCH;
         let mut path = image.to_owned();
         let mut digest = Xxh3::new();
         digest.update(&disk_bytes.to_le_bytes());
@@ -45,12 +57,14 @@ impl Stamp {
             for number in [found.ino(), found.len()].iter().chain(&changed) {
                 digest.update(&number.to_le_bytes());
             }
+            let age = Duration::from_secs(changed[0]) + Duration::from_nanos(changed[1]);
+            latest = latest.max(SystemTime::UNIX_EPOCH.checked_add(age)?);
             match if is_raw {
                 Below::Nothing
             } else {
                 below(&file)?
             } {
-                Below::Nothing => return Some(Self(digest.digest128())),
+                Below::Nothing => return Some((Self(digest.digest128()), latest)),
                 Below::File(name) => path = path.parent()?.join(name),
             }
         }

@@ -20,7 +20,7 @@ pub enum JournalError {
     },
     /// The file is not a journal of this version.
     #[error(
-        "the failover journal {path} is damaged or from a newer Kemari: install that version, or delete the file to boot without its writes"
+        "the failover journal {path} is damaged or from a newer Kemari: install that version; deleting the journal instead loses its confirmed writes"
     )]
     Unreadable {
         /// The journal.
@@ -28,7 +28,7 @@ pub enum JournalError {
     },
     /// The guest no longer has a disk of the journal.
     #[error(
-        "the failover journal has writes for {store}, which is missing or smaller: restore it in the domain XML, or delete {path} to boot without them"
+        "the failover journal has writes for {store}, which is missing or smaller: restore it in the domain XML; deleting {path} instead loses these confirmed writes"
     )]
     DiskMissing {
         /// The backend name.
@@ -38,7 +38,7 @@ pub enum JournalError {
     },
     /// Something has changed an image since the journal was created.
     #[error(
-        "{store} was modified after the failover, so its journal may not fit it: see the manual on the failover journal, or delete {path} to boot without its writes"
+        "{store} was modified after the failover: if only the old primary can have written to it, run: touch {path}.apply; otherwise see \"The failover journal\" in docs/witness.md"
     )]
     DiskModified {
         /// The backend name.

@@ -15,6 +15,7 @@ mod file;
 mod handle;
 mod log;
 mod merge;
+mod origin;
 mod record;
 mod state;
 mod unsettled;

@@ -9,10 +9,9 @@ use serde::{Deserialize, Serialize};
 use super::error::JournalError;
 use super::file::{self, JournalFile};
 use super::log::{Log, first_batch};
-use super::record::{Origin, Record};
-use super::unsettled;
+use super::record::Record;
+use super::{origin, unsettled};
 use crate::disk::backend::store::Store;
-use crate::disk::changes::stamp::Stamp;
 use crate::disk::writeback::extents::Extents;
 use crate::disk::writeback::writes::Writes;
 use crate::limits::DISK_RETRY_INTERVAL;
@@ -85,7 +84,9 @@ impl Journal {
         numbers: &[usize],
         epoch: &Writes,
     ) -> Result<Self, JournalError> {
-        let disks = stores.iter().map(|store| Record::Disk(origin(store)));
+        let disks = stores
+            .iter()
+            .map(|store| Record::Disk(origin::record(store)));
         let records: Vec<_> = disks.chain(first_batch(epoch, numbers)).collect();
         let file = JournalFile::create(&settings.path, settings.max_bytes(), &records)?;
         let mut log = Log::default();
@@ -106,13 +107,13 @@ impl Journal {
         // The merge itself changes the stamps.
         let checks_stamps = log.begun.is_none() && !file::permit_of(path).exists();
         let numbers = log.disks.iter().map(|was| {
-            let (store, path) = (was.name.clone(), path.into());
+            let (store, path) = (was.name.clone(), path.to_owned());
             let is_it =
                 |one: &Store| one.is_shared() && one.name() == store && one.bytes() >= was.bytes;
             let Some(number) = guest_stores.iter().position(is_it) else {
                 return Err(JournalError::DiskMissing { store, path });
             };
-            if checks_stamps && was.stamp != 0 && stamp(&guest_stores[number]) != was.stamp {
+            if checks_stamps && origin::is_modified(&guest_stores[number], was, &path) {
                 return Err(JournalError::DiskModified { store, path });
             }
             Ok(number)
@@ -220,16 +221,4 @@ impl Journal {
     pub fn abandon(&self) {
         let _ = file::delete(&self.settings.path);
     }
-}
-
-fn origin(store: &Store) -> Origin {
-    Origin {
-        name: store.name(),
-        bytes: store.bytes(),
-        stamp: stamp(store),
-    }
-}
-
-fn stamp(store: &Store) -> u128 {
-    Stamp::of(store).map_or(0, |Stamp(digest)| digest)
 }

@@ -185,6 +185,20 @@ fn recovery_refuses_a_modified_image_until_the_operator_permits_it() {
 }
 
 #[test]
+fn recovery_accepts_a_change_time_that_a_power_failure_has_set_back() {
+    let site = Site::new();
+    site.crash();
+    // No call sets a change time back, so the journal gets a later creation time instead.
+    thread::sleep(Duration::from_millis(20));
+    overwrite(&site.path("b"), [0; BLOCKS]);
+    thread::sleep(Duration::from_millis(20));
+    fs::copy(site.path("journal"), site.path("later")).expect("copy");
+    fs::rename(site.path("later"), site.path("journal")).expect("rename");
+    site.merge(&site.disks(&["a", "b"])).expect("merge");
+    assert_eq!(site.image()[..3], [1, 2, 0]);
+}
+
+#[test]
 fn a_torn_journal_ends_at_its_last_complete_record() {
     let site = Site::new();
     site.crash();
