@@ -1,6 +1,5 @@
-import { mkdir } from 'node:fs/promises';
 import { dirname, parse, resolve } from 'node:path';
-import { createDurably, writeDurably } from '../common/durable-file.js';
+import { createDurably, mkdirDurably, writeDurably } from '../common/durable-file.js';
 import { AgentError, messageOf } from '../common/error.js';
 import { shellWord } from '../common/shell-word.js';
 import { writeAll } from '../common/write-all.js';
@@ -152,7 +151,7 @@ function remedies(
 async function write(path: string, text: string, force: boolean): Promise<void> {
   const mode = SECRET.test(text) ? 0o600 : 0o644;
   try {
-    await mkdir(dirname(path), { recursive: true });
+    await mkdirDurably(dirname(path));
     if (force) await writeDurably(path, text, mode);
     else if (!(await createDurably(path, text, mode)))
       throw new AgentError(

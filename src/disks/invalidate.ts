@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs';
-import { mkdir, rename, rm } from 'node:fs/promises';
+import { rename, rm } from 'node:fs/promises';
+import { mkdirDurably, syncFolderOf } from '../common/durable-file.js';
 import { attributeName } from '../common/node-attributes.js';
 import type { DiskCheck } from '../actions/offline/check-disks.js';
 import { AgentError } from '../common/error.js';
@@ -59,7 +60,7 @@ export async function invalidate(vm: ConfiguredVm, force: boolean): Promise<Inva
   if (primary === undefined && source !== null) source = await confirmSource(vm, evidence);
 
   // The bitmaps precede state.json, so that an interruption cannot leave a bootable copy of unknown age.
-  await mkdir(paths.state_dir, { recursive: true, mode: 0o700 });
+  await mkdirDurably(paths.state_dir, 0o700);
   if (source !== null) await permitOverwrite(paths, engineOf(vm), disks);
   for (const { name } of disks)
     // Without a source, the blank disks must stay bootable for a new installation.
@@ -121,7 +122,9 @@ async function confirmSource(vm: ConfiguredVm, evidence: InvalidateEvidence): Pr
 async function setStoresAside({ vm }: ConfiguredVm, discarded: readonly NamedDisk[]): Promise<void> {
   for (const store of storesOf(vm)) {
     const isReplaceable = !isDevice(store.path) && (store.name === 'tpm' || store.template !== undefined);
-    if (isReplaceable && discarded.some(({ name }) => name === store.name) && existsSync(store.path))
+    if (isReplaceable && discarded.some(({ name }) => name === store.name) && existsSync(store.path)) {
       await rename(store.path, `${store.path}.invalidated`);
+      await syncFolderOf(store.path);
+    }
   }
 }
