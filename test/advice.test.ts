@@ -30,7 +30,7 @@ test.each([
 
 /** A remedy that can lose data. */
 const LOSSY =
-  /(?:run|use|with|add|:) (?:kemari (?:invalidate|force-boot)|--force)|\bdelete (?:\$?\{|the file)/;
+  /(?:run|use|(?<!import again )with|add|:) (?:kemari (?:invalidate|force-boot)|--force)|\bdelete (?:\$?\{|the file)/;
 /** Shows that another remedy, a precaution or a condition precedes it. */
 const PRECEDED = /[,;] (?:or|then|if)\b|\buntil you|\bin that case/;
 

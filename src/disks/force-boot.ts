@@ -11,6 +11,7 @@ import type { ClusterView } from '../pacemaker/cluster-view.js';
 import { clusterView } from '../pacemaker/dc-query.js';
 import { placeConstraint, removeConstraint } from '../pacemaker/update-constraint.js';
 import { hasInconsistentDisk } from '../state/bitmap-file.js';
+import { findReplacedDisk } from '../state/disk-lineage.js';
 import { DurableStore, initialState, type DurableState } from '../state/durable-state.js';
 import { readForcedBoot, writeForcedBoot } from '../state/forced-boot.js';
 import { isRestoreIncomplete } from '../state/restore-marker.js';
@@ -77,6 +78,7 @@ async function collectEvidence(vm: ConfiguredVm): Promise<ForceEvidence> {
       isRestoreIncomplete(paths) ||
       (await hasInconsistentDisk(paths)) ||
       (await inconsistentNodes(vm)).has(me),
+    is_replaced: (await findReplacedDisk(paths)) !== undefined,
     has_replicated: replicated.size > 0,
     has_shared,
     journal_path: hasJournal ? paths.journal : undefined,

@@ -12,6 +12,7 @@ const MAGIC = 'KEMARIbm';
 const CONSISTENT_OFFSET = 12;
 const HAS_CONTENT_OFFSET = 14;
 const ID_RANGE = [16, 32] as const;
+const CLOSED_MTIME_OFFSET = 48;
 const READ_BYTES = 64;
 
 /** A bitmap file with these contents makes the engine treat the disk as inconsistent. */
@@ -51,6 +52,13 @@ export async function hasInconsistentDisk(paths: ResourcePaths): Promise<boolean
 export async function hadContent(paths: ResourcePaths, disk: string): Promise<boolean> {
   const header = await readHeader(paths, disk);
   return header.startsWith(MAGIC) && header[HAS_CONTENT_OFFSET] === '\x01';
+}
+
+/** The modification time of an image in ns, if the engine has closed it cleanly. */
+export async function closedMtime(paths: ResourcePaths, disk: string): Promise<bigint | undefined> {
+  const header = await readHeader(paths, disk);
+  if (!header.startsWith(MAGIC) || header.length < READ_BYTES) return undefined;
+  return Buffer.from(header, 'latin1').readBigInt64LE(CLOSED_MTIME_OFFSET) || undefined;
 }
 
 /** The upper half of the replica ID. The engine changes it if the disk was replaced or modified; see recognition.rs. */

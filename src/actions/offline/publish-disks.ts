@@ -1,4 +1,4 @@
-// Publishes the candidate and the forced boot of a node on which the resource is stopped.
+// Publishes the candidate, the forced boot and a replaced disk of a node on which the resource is stopped.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { bounded } from '../../common/bounded.js';
 import { limits } from '../../common/limits.js';
@@ -21,6 +21,7 @@ import { spawnBackground } from '../background-process.js';
 import { findBackground } from '../background-record.js';
 import { contextOf, wasStarted } from '../context.js';
 import { nodeOf } from '../node.js';
+import { publishReplaced } from './publish-replaced.js';
 
 async function localDisks(env: Environment): Promise<LocalDisk[]> {
   const values = readParameters(env);
@@ -38,6 +39,7 @@ export async function publishDisks(
   const { resource } = paths;
   const record = await readForcedBoot(paths);
   if (record) await forcedBootAttribute.publish(resource, node, record);
+  await publishReplaced(paths, env, node);
   if (durable.generation > 0) return;
   // A node without the domain XML or the disks has no data to offer.
   const found: Candidate = hasCandidate(durable)

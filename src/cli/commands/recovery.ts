@@ -65,7 +65,7 @@ export const recoveryCommands: readonly Command[] = [
     name: 'force-boot',
     summary: "Boot the guest from this node's disks",
     description:
-      "Declare this node's disks the newest, so that Pacemaker boots the guest here. Use it if a node is lost, or if the nodes have different data at the first start. Every absent node must be fenced or confirmed off. The guest loses the writes that only other nodes have, so run --dry-run first. After a choice between different data, the initial sync overwrites the other nodes' disks. A returning node that may have newer writes keeps its disks until you run kemari invalidate there.",
+      "Declare this node's disks the newest, so that Pacemaker boots the guest here. Use it if a node is lost, or if the nodes have different data at the first start. Every absent node must be fenced or confirmed off. The guest loses the writes that only other nodes have, so run --dry-run first. After a choice at the first start, the initial sync overwrites the other nodes' disks. A returning node that may have newer writes keeps its disks until you run kemari invalidate there.",
     kind: 'operator',
     arguments: [{ name: 'resource', required: true, summary: 'Resource whose guest runs on no node' }],
     switches: [

@@ -73,6 +73,8 @@ function whyDataMayBeLost(evidence: NodeEvidence, resource: string): string | un
     return `another node may have written to the disks after the failover journal on ${me}: start all nodes, or use kemari force-boot`;
   if (boot?.replaced_disk !== undefined)
     return `${boot.replaced_disk} on ${me} was replaced or modified outside Kemari: see kemari status ${resource}`;
+  if (boot?.replaced_peer)
+    return `${boot.replaced_peer.disk} on ${boot.replaced_peer.node} may be a new image: see kemari status ${resource}`;
   if (boot?.is_uncompared) return `the disks of ${resource} have not been compared yet: see the log on ${me}`;
   if (boot && boot.rivals.length > 0)
     return `${boot.rivals.join(' and ')} may have data that ${me} lacks: see kemari status ${resource}`;

@@ -13,6 +13,8 @@ export interface BootEvidence {
   readonly inconsistent: ReadonlySet<string>;
   /** A replicated disk that was replaced or modified since this node last had the guest, while a peer's copy is intact. */
   readonly replaced_disk?: string | undefined;
+  /** Such a disk on a peer, while this node's copy is intact. */
+  readonly replaced_peer?: { readonly node: string; readonly disk: string } | undefined;
   /** A VM in boot_after that is not up. */
   readonly awaited_vm?: string | undefined;
 }

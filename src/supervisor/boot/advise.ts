@@ -16,7 +16,7 @@ import {
 } from './decide-first-start.js';
 
 export interface AdviceEvidence
-  extends FirstStartEvidence, Pick<BootEvidence, 'replaced_disk' | 'awaited_vm'> {
+  extends FirstStartEvidence, Pick<BootEvidence, 'replaced_disk' | 'replaced_peer' | 'awaited_vm'> {
   readonly resource: string;
   readonly durable: DurableState;
   /** This node offers a cold start. */
@@ -105,6 +105,7 @@ function adviseOnState({
   durable,
   peer_disks,
   replaced_disk,
+  replaced_peer,
 }: AdviceEvidence): Advice | undefined {
   const peers = [...peer_disks];
   const lost = peers.find(([peer]) => mayHaveLostState(peer, me, durable, peer_disks))?.[0];
@@ -114,10 +115,11 @@ function adviseOnState({
       next_step: chooseCopy(resource),
     };
   if (peers.some(([, one]) => one && isNewer(one, durable, me))) return undefined;
-  if (replaced_disk !== undefined)
+  const replaced = replaced_disk === undefined ? replaced_peer : { node: me, disk: replaced_disk };
+  if (replaced)
     return {
-      reason: `${replaced_disk} on ${me} was replaced or modified outside Kemari, so it may lack the guest's last writes`,
-      next_step: `put the previous disk back and run: pcs resource restart ${resource}-clone; or, to boot from this one, run on ${me}: kemari force-boot ${resource}`,
+      reason: `${replaced.disk} on ${replaced.node} was replaced or modified outside Kemari, and another node has the previous guest`,
+      next_step: `to keep that guest, put the previous disk back and run: pcs resource restart ${resource}-clone; or run kemari force-boot ${resource} on the other node; or, to boot the new disk, run on ${replaced.node}: kemari force-boot ${resource}`,
     };
   const absent = peers.flatMap(([peer, one]) => (one ? [] : [peer])).join(' and ');
   if (absent === '') return undefined;

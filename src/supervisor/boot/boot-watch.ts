@@ -7,7 +7,7 @@ import type { Candidate } from '../../config/candidate.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { lacksAddress } from '../../host/local-address.js';
 import { parseNodeState, type NodeStates } from '../../state/attribute.js';
-import { findReplacedDisk, recordLineages } from '../../state/disk-lineage.js';
+import { recordLineages } from '../../state/disk-lineage.js';
 import type { DurableState } from '../../state/durable-state.js';
 import { hasCandidate } from '../../state/durable-transition.js';
 import { isForced, readForcedBoot, writeForcedBoot, type ForcedBoot } from '../../state/forced-boot.js';
@@ -29,8 +29,8 @@ import {
   rivalsOf,
 } from './decide-first-start.js';
 import { decideRejoin, hasReplicas, peerInLaterEra, type Rejoin } from './decide-rejoin.js';
-import { hasIntactPeer } from './decide-replaced.js';
 import { LocalCandidate } from './local-candidate.js';
+import { ReplacedWatch } from './replaced-watch.js';
 import type { SupervisorParts } from '../cluster/parts.js';
 
 /**
@@ -41,6 +41,7 @@ export class BootWatch {
   readonly gate: BootGate;
   readonly #parts: SupervisorParts;
   readonly #local: LocalCandidate;
+  readonly #replaced: ReplacedWatch;
   readonly #order: BootOrder;
   /** Null until forced-boot.json has been read. */
   #record: ForcedBoot | undefined | null = null;
@@ -49,7 +50,7 @@ export class BootWatch {
   #records: readonly ForcedBoot[] = [];
   #inconsistent: ReadonlySet<string> = new Set();
   #accepted: GenerationRange | undefined;
-  #obstacles: Pick<BootEvidence, 'replaced_disk' | 'awaited_vm'> = {};
+  #obstacles: Pick<BootEvidence, 'replaced_disk' | 'replaced_peer' | 'awaited_vm'> = {};
   #lineageGeneration: number | undefined;
   #isCompared = false;
   #hasPermitted = false;
@@ -60,6 +61,7 @@ export class BootWatch {
     this.#parts = parts;
     this.gate = new BootGate(parts);
     this.#local = new LocalCandidate(paths, log);
+    this.#replaced = new ReplacedWatch(parts);
     this.#order = new BootOrder(paths, cluster);
     this.#peers = new Map(launch.peers.map((node) => [node, undefined]));
   }
@@ -122,23 +124,11 @@ export class BootWatch {
   }
 
   async #findObstacles({ generation }: DurableState, peers: NodeStates) {
-    const { launch, paths } = this.#parts;
-    const isHeld = [...peers.values()].some((one) => one?.role === 'primary' || one?.role === 'replica');
-    const replaced =
-      !isHeld && launch.copies !== 'none' && generation > 0 ? await findReplacedDisk(paths) : undefined;
-    this.#publishReplaced(replaced);
-    if (isHeld) return {};
-    const keys = replaced === undefined ? [] : (['inconsistency', 'replaced'] as const);
-    const marked = await Promise.all(keys.map((key) => this.#parts.cluster.attribute(key)));
-    const unusable = new Set(marked.flatMap((values) => [...values.keys()]));
-    return {
-      replaced_disk: hasIntactPeer(peers, unusable) ? replaced : undefined,
-      awaited_vm: await this.#order.awaited(),
-    };
-  }
-
-  #publishReplaced(disk: string | undefined): void {
-    if (this.#parts.launch.copies !== 'none') this.#parts.store.update({ replaced: disk ?? null });
+    if ([...peers.values()].some((one) => one?.role === 'primary' || one?.role === 'replica')) {
+      this.#replaced.guestRuns();
+      return {};
+    }
+    return { ...(await this.#replaced.query(generation, peers)), awaited_vm: await this.#order.awaited() };
   }
 
   /** The disks are the guest's while it runs here, and while its replica is complete. */
@@ -173,7 +163,7 @@ export class BootWatch {
     try {
       if (engine.state === 'empty') await this.#yieldToChoice();
       else if (!hasCandidate(stateStore.known())) this.#local.cancel();
-      if (engine.state !== 'empty') this.#publishReplaced(undefined);
+      if (engine.state !== 'empty') this.#replaced.guestRuns();
       const durable = stateStore.known();
       if (engine.state === 'protected') await this.#endDiscard(engine.peer.node);
       const rejoin = this.#rejoin(durable);

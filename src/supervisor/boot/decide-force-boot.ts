@@ -19,6 +19,8 @@ export interface ForceEvidence extends FirstStartEvidence {
   /** What the local instance holds. `other` covers a guest, a replica and a failed engine. */
   readonly local: 'stopped' | 'empty' | 'other';
   readonly is_inconsistent: boolean;
+  /** A local disk was replaced, so it may have none of the guest's writes. */
+  readonly is_replaced?: boolean;
   /** The VM has writable disks of these kinds, not counting the UEFI variables. */
   readonly has_replicated: boolean;
   readonly has_shared: boolean;
@@ -151,8 +153,14 @@ function peerObstacle(evidence: ForceEvidence): string | undefined {
 }
 
 /** A peer's disks may be overwritten unasked only if they could not have barred an ordinary cold start here. */
-function includedGenerations({ me, durable, earlier, is_flush_strict }: ForceEvidence): number[] {
-  if (isNew(durable) || durable.generation === 0) return [];
+function includedGenerations({
+  me,
+  durable,
+  earlier,
+  is_flush_strict,
+  is_replaced,
+}: ForceEvidence): number[] {
+  if (isNew(durable) || durable.generation === 0 || is_replaced) return [];
   const hasAllWrites = durable.owner === me ? durable.sync !== 'outdated' : is_flush_strict;
   const inherited =
     earlier && eraOf(earlier.generation) === eraOf(durable.generation) ? earlier.includes : [];

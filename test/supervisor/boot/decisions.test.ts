@@ -15,6 +15,7 @@ import {
 import { advise } from '../../../src/supervisor/boot/advise.js';
 import { decideForceBoot, type ForceEvidence } from '../../../src/supervisor/boot/decide-force-boot.js';
 import { decideRejoin } from '../../../src/supervisor/boot/decide-rejoin.js';
+import { findReplacedPeer } from '../../../src/supervisor/boot/decide-replaced.js';
 import { decideScore, type ScoreEvidence } from '../../../src/fencing/promotion/score.js';
 import * as fencing from '../../fencing/evidence.js';
 import { persistentState } from '../../fixtures/evidence.js';
@@ -106,9 +107,20 @@ describe('the cold-start score', () => {
     expect(score(clean, older, { awaited_vm: 'db', is_forced: true })).toBeNull();
   });
 
-  test('neither holds a failover back', () => {
+  test("a peer's new image needs force-boot, unless it is blank or on a former spare", () => {
+    const find = (state: string, ...inconsistent: string[]) =>
+      findReplacedPeer(5, peers(state), new Map([['n2', 'vda']]), new Set(inconsistent));
+    const [older, replaced_peer] = [peers('4:n1:outdated:stopped'), find('4:n1:outdated:stopped')];
+    expect(score(clean, older, { replaced_peer })).toBeNull();
+    expect(score(clean, older, { replaced_peer, is_forced: true })).toBe(10);
+    expect(find('2:n1:outdated:secondary')).toEqual({ node: 'n2', disk: 'vda' });
+    expect(find('2:n1:outdated:stopped')).toBeUndefined();
+    expect(find('4:n1:outdated:secondary', 'n2')).toBeUndefined();
+  });
+
+  test('none of these holds a failover back', () => {
     const engine = { role: 'secondary', state: 'in-sync' } as const;
-    const boot = { replaced_disk: 'vda', awaited_vm: 'db' };
+    const boot = { replaced_disk: 'vda', replaced_peer: { node: 'n2', disk: 'vda' }, awaited_vm: 'db' };
     expect(score(persistentState(5, 'n2', 'protected'), peers('-'), boot, { engine })).toBe(1000);
   });
 

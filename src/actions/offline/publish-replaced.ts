@@ -1,0 +1,39 @@
+import { stat } from 'node:fs/promises';
+import { bounded } from '../../common/bounded.js';
+import { limits } from '../../common/limits.js';
+import { attributeName } from '../../common/node-attributes.js';
+import type { Environment, ResourcePaths } from '../../common/paths.js';
+import { readVm } from '../../config/read-config.js';
+import { isBlank, replicatedDisks } from '../../config/replicated-disks.js';
+import { readParameters } from '../../pacemaker/parameters.js';
+import { deletePrivateAttribute, setPrivateAttribute } from '../../pacemaker/tools.js';
+import { BITMAP_SUFFIX, closedMtime, disksWithFile } from '../../state/bitmap-file.js';
+import { wasStarted } from '../context.js';
+
+/**
+ * Reports an image that has changed since its clean close, because this node may get no instance.
+ * A supervisor replaces the report with the engine's finding, which can tell a resize from a new image.
+ * @throws AgentError if the update fails
+ */
+export async function publishReplaced(paths: ResourcePaths, env: Environment, node: string): Promise<void> {
+  if ((await disksWithFile(paths, BITMAP_SUFFIX)).length === 0) return;
+  const disk = await bounded('reading the disks', findChangedImage(paths, env), limits.mounts_ms).catch(
+    () => undefined,
+  );
+  if (wasStarted(paths)) return;
+  const name = attributeName('replaced', paths.resource);
+  await (disk === undefined ? deletePrivateAttribute(name, node) : setPrivateAttribute(name, node, disk));
+}
+
+async function findChangedImage(paths: ResourcePaths, env: Environment): Promise<string | undefined> {
+  const values = readParameters(env);
+  const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
+  const replicated = replicatedDisks(vm, values);
+  for (const disk of vm.disks) {
+    const closed = await closedMtime(paths, disk.name);
+    if (closed === undefined || disk.source.kind !== 'local' || !replicated.has(disk.name)) continue;
+    const found = await stat(disk.source.path, { bigint: true });
+    if (found.isFile() && found.mtimeNs !== closed && !(await isBlank(disk))) return disk.name;
+  }
+  return undefined;
+}
