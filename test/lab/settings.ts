@@ -1,6 +1,8 @@
 // Test cluster settings and their defaults.
 import type { Network } from './networks.js';
 
+export type FileSystem = 'ext4' | 'xfs';
+
 export interface LabSettings {
   /** Hosts in the cluster; named n1, n2, … */
   readonly nodes: number;
@@ -31,6 +33,8 @@ export interface LabSettings {
   readonly own_clocks: boolean;
   /** Puts each of Kemari's directories on a small file system, so that a test can fill it. */
   readonly small_directories: boolean;
+  /** Puts /srv and the folders of `power/volatile-disks.ts` on disks that lose their unflushed writes in a power cut. */
+  readonly volatile_disks: FileSystem | undefined;
   /** The Debian release of the nodes, built by debian/build.sh. Defaults to the host system. */
   readonly debian: string | undefined;
   /** The cluster runs in dom0. Its nodes may use Xen, and a power failure destroys their domains. */
@@ -59,6 +63,7 @@ export interface LabOptions {
   consensus_ms?: number;
   own_clocks?: boolean;
   small_directories?: boolean;
+  volatile_disks?: FileSystem;
   debian?: string | undefined;
   xen?: boolean;
 }
@@ -86,6 +91,7 @@ export function labSettings(given: LabOptions = {}): LabSettings {
     ...{ nodes, spare_nodes, own_clocks, debian, xen, qdevice, qdevice_timeout_ms, fence_duration_s },
     ...{ default_timers, token_ms, token_coefficient_ms, consensus_ms, boot_delay_ms },
     small_directories: options.small_directories ?? false,
+    volatile_disks: options.volatile_disks,
     rings: links === 2 ? ['ring', 'ring1'] : ['ring'],
   };
 }

@@ -1,4 +1,4 @@
-// Delays the system calls of a node's engine on one file, with strace. The delay lasts until the node loses power.
+// Delays or skips the system calls of a node's engine on some files, with strace. This lasts until the node loses power.
 import { readFile } from 'node:fs/promises';
 import type { Lab } from './lab.js';
 
@@ -22,14 +22,34 @@ export async function delayCalls(
   path: string,
   delay: keyof typeof DELAYS,
 ): Promise<() => Promise<number>> {
-  const calls = DELAYS[delay].replace(/:.*/, '');
-  const options = `-f -qq -o ${LOG} -P ${path} -e signal=none -e trace=${calls} -e inject=${DELAYS[delay]}`;
+  await lab.note(node, `${path}: ${delay}`);
+  await inject(lab, node, resource, [path], DELAYS[delay]);
+  return async () => (await readFile(lab.onDisk(node, LOG), 'utf8')).match(/^\d+ +\w+\(/gm)?.length ?? 0;
+}
+
+/** Makes the engine's flushes of these files succeed without any effect. */
+export function skipFlushes(
+  lab: Lab,
+  node: string,
+  resource: string,
+  paths: readonly string[],
+): Promise<void> {
+  return inject(lab, node, resource, paths, 'fsync,fdatasync:retval=0');
+}
+
+async function inject(
+  lab: Lab,
+  node: string,
+  resource: string,
+  paths: readonly string[],
+  fault: string,
+): Promise<void> {
+  const calls = fault.replace(/:.*/, '');
+  const options = `-f -qq -o ${LOG} -P ${paths.join(' -P ')} -e signal=none -e trace=${calls} -e inject=${fault}`;
   const script = `
     until [ -S /run/kemari/${resource}/engine.sock ]; do sleep 0.02; done
     engine=$(pgrep --oldest -x kemari-engine)
     setsid strace ${options} -p $engine </dev/null &>${LOG}.errors &
     while grep -q '^TracerPid:.0$' /proc/$engine/task/*/status; do sleep 0.02; done`;
-  await lab.note(node, `${path}: ${delay}`);
   await lab.node(node).run(['bash', '-ec', script]);
-  return async () => (await readFile(lab.onDisk(node, LOG), 'utf8')).match(/^\d+ +\w+\(/gm)?.length ?? 0;
 }

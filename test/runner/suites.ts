@@ -388,6 +388,19 @@ export const LONG_SUITES: readonly Suite[] = [
     vitest: [scenarios('storage')],
   },
   {
+    name: 'power',
+    description: 'Power cuts of the whole site that lose unflushed writes, on ext4 and XFS',
+    packages: [...CLUSTER, ...QUORUM_DEVICE, 'nbdkit', 'libnbd-bin', 'e2fsprogs', 'xfsprogs', 'strace'],
+    vitest: [scenarios('power')],
+  },
+  {
+    name: 'life-cycle',
+    description: 'Removing, renaming, copying and redeploying a VM, as the manual describes',
+    packages: [...CLUSTER, 'qemu-utils'],
+    vitest: [scenarios('life-cycle')],
+    ships_manual: true,
+  },
+  {
     name: 'databases',
     description: 'PostgreSQL and SQLite across power failures',
     packages: [...CLUSTER, 'debootstrap', 'e2fsprogs'],

@@ -25,9 +25,11 @@ if [ "$hypervisor" = xen ]; then
 	mkdir /run/xen
 fi
 mount -t tmpfs -o mode=1777 tmpfs /dev/shm
-# The option small_directories.
-if mountpoint -q "$disk/upper/var/lib/kemari"; then
-	for folder in /var/lib/kemari /var/log/kemari; do mount --bind "$disk/upper$folder" "$folder"; done
+# The options small_directories and volatile_disks.
+for folder in /etc/kemari /var/lib/kemari /var/lib/images /var/log/kemari; do
+	! mountpoint -q "$disk/upper$folder" || mount --bind "$disk/upper$folder" "$folder"
+done
+if mountpoint -q /var/log/kemari; then
 	mount --mkdir -t tmpfs -o size=64m,mode=755 tmpfs /run/kemari
 fi
 # Give all processes on the node an adjustable wall clock.

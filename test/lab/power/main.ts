@@ -13,6 +13,7 @@ import { PowerController } from './controller.js';
 import { listen } from './listen.js';
 import { buildSwitch } from './network.js';
 import { LabNode } from './node.js';
+import { VolatileDisks } from './volatile-disks.js';
 
 const run = process.argv[2];
 if (run === undefined) throw new Error('usage: power RUN-FOLDER');
@@ -43,11 +44,15 @@ for (const name of settings.small_directories ? names : [])
       'tmpfs',
       join(run, 'disks', name, 'upper', folder),
     ]);
+const disks =
+  settings.volatile_disks &&
+  new VolatileDisks(join(boot, '../../power/volatile-disk.sh'), run, settings.volatile_disks);
+await disks?.create(names);
 await buildSwitch();
 listen((guest, node) => {
   record(`hears ${guest}`, node);
 });
-const nodes = names.map((name) => new LabNode(name, { run, boot }, settings.xen));
+const nodes = names.map((name) => new LabNode(name, { run, boot }, settings.xen, disks));
 const controller = new PowerController(nodes, settings.boot_delay_ms, record);
 
 function serve(socket: Socket): void {

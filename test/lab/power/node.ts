@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { NETWORKS, nodeNumber, type Network } from '../networks.js';
 import { setLinks, wireNode } from './network.js';
 import { childOf, inNamespaceOf } from './processes.js';
+import type { VolatileDisks } from './volatile-disks.js';
 import { destroyDomains } from './xen.js';
 
 /** The maximum wait for links to go down. Fencing depends only on the kill that follows. */
@@ -29,14 +30,16 @@ export class LabNode {
   readonly name: string;
   readonly #paths: NodePaths;
   readonly #hasXen: boolean;
+  readonly #disks: VolatileDisks | undefined;
   readonly #disconnected = new Set<Network>();
   #running: Running | undefined;
   #wasOn = false;
 
-  constructor(name: string, paths: NodePaths, hasXen: boolean) {
+  constructor(name: string, paths: NodePaths, hasXen: boolean, disks: VolatileDisks | undefined) {
     this.name = name;
     this.#paths = paths;
     this.#hasXen = hasXen;
+    this.#disks = disks;
   }
 
   get isOn(): boolean {
@@ -48,6 +51,7 @@ export class LabNode {
     if (this.#running) return;
     await wireNode(this.name, !this.#wasOn);
     this.#wasOn = true;
+    this.#disks?.on(this.name);
     await this.#links('up');
     const disk = join(this.#paths.run, 'disks', this.name);
     await mkdir(disk, { recursive: true });
@@ -94,6 +98,7 @@ export class LabNode {
     process.kill(running.init, 'SIGKILL');
     await ended;
     this.#running = undefined;
+    await this.#disks?.off(this.name);
     if (this.#hasXen) await destroyDomains(this.name);
   }
 

@@ -1,0 +1,3 @@
+import { testSitePower } from './site-power.js';
+
+testSitePower('xfs');
