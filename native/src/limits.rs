@@ -102,6 +102,14 @@ pub const NET_SOCKET_BYTES: usize = 4 << 20;
 pub const INTERFACES_MAX: usize = kemari_guest_clock::INTERFACES;
 /// Maximum number of tagged VLANs per NIC. A promotion writes announcements and queries for each.
 pub const TRUNK_VLANS_MAX: usize = 256;
+/// Maximum number of further source addresses per NIC. One round of their announcements fits in the queue of a TAP device.
+pub const GUEST_ADDRESSES_MAX: usize = 512;
+/// Idle time after which such an address needs no announcement. Switches usually forget it after 5 to 30 minutes.
+pub const GUEST_ADDRESS_AGE: Duration = Duration::from_hours(1);
+/// How long the network may return the guest's own frames to it, from a hairpin port or from the former primary.
+pub const GUEST_ADDRESS_ECHO: Duration = Duration::from_secs(1);
+/// Minimum interval between two lists of those addresses on the sync link.
+pub const GUEST_ADDRESSES_INTERVAL: Duration = Duration::from_millis(250);
 /// Interval in which the network watch looks for link events and for a dead `nft`. It limits the rate of inspections.
 pub const PORT_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// Delay after a failed inspection or repair of a port.

@@ -1,7 +1,10 @@
 //! The frames that redirect the network to a promoted guest. Each begins with a `virtio_net_hdr`.
 //!
-//! QEMU's announcement is an untagged RARP request, but a switch learns addresses for each VLAN separately. A snooping switch
-//! must also learn the guest's multicast groups, on which IPv6 neighbour discovery depends. Only the guest knows those.
+//! QEMU's announcement is an untagged RARP request from the interface's own address. A switch learns each address on each VLAN
+//! separately, so the engine adds the other requests.
+//!
+//! A snooping switch must also learn the guest's multicast groups, on which IPv6 neighbour discovery depends.
+//! Only the guest knows those.
 //!
 //! Source: QEMU `net/announce.c`, RFC 903, RFC 3376 section 4.1 and RFC 3810 section 5.1.
 
@@ -9,6 +12,10 @@ use std::net::Ipv6Addr;
 
 use kemari_guest_clock::HEADER_BYTES;
 
+use super::addresses::SourceAddress;
+
+/// The length of the shortest Ethernet frame, without its checksum.
+const FRAME_MIN_BYTES: usize = 60;
 /// The offset of the Ethernet type.
 const TYPE_AT: usize = HEADER_BYTES + 12;
 /// The type RARP, then a reverse request for an IPv4 address on Ethernet.
@@ -27,8 +34,22 @@ pub(super) fn is_announcement(frame: &[u8]) -> bool {
     (frame.get(TYPE_AT..)).is_some_and(|rest| rest.starts_with(&REVERSE_REQUEST))
 }
 
+/// The request that QEMU would send for `address`.
+pub(super) fn announce(SourceAddress { mac, vlan }: SourceAddress) -> Vec<u8> {
+    let start = [&[0; HEADER_BYTES][..], &[0xff; 6], &mac, &REVERSE_REQUEST].concat();
+    let mut frame = [&start[..], &mac, &[0; 4], &mac].concat();
+    frame.resize(HEADER_BYTES + FRAME_MIN_BYTES, 0);
+    vlan.map(|vlan| with_tag(&frame, vlan)).unwrap_or(frame)
+}
+
+/// Returns `None` unless the frame has a unicast sender.
+pub(super) fn source_of(frame: &[u8]) -> Option<SourceAddress> {
+    let (mac, vlan) = (*frame.get(..TYPE_AT)?.last_chunk()?, vlan_of(frame));
+    (mac != [0; 6] && mac[0] & 1 == 0).then_some(SourceAddress { mac, vlan })
+}
+
 /// The VLAN in the frame's 802.1Q tag. A tag with VLAN 0 carries only a priority.
-pub(super) fn vlan_of(frame: &[u8]) -> Option<u16> {
+fn vlan_of(frame: &[u8]) -> Option<u16> {
     let tag = frame
         .get(TYPE_AT..)?
         .strip_prefix(&VLAN_TYPE)?

@@ -103,11 +103,10 @@ pub(super) fn install(
 }
 
 fn outbound_rules(part: Part, mac: &str, filter: &Filter) -> Vec<String> {
-    let macs = set_of(
-        [mac]
-            .into_iter()
-            .chain(filter.mac.iter().map(String::as_str)),
-    );
+    let allowed = [mac]
+        .into_iter()
+        .chain(filter.mac.iter().map(String::as_str));
+    let macs = set_of(allowed.clone());
     let rule = match part {
         Part::OwnMac => format!("ether saddr != {macs} drop"),
         Part::OwnIp => {
@@ -134,11 +133,14 @@ fn outbound_rules(part: Part, mac: &str, filter: &Filter) -> Vec<String> {
         Part::NoIpv6Multicast => "ether type ip6 ip6 daddr ff00::/8 drop".to_owned(),
         Part::NoIpBroadcast => "ether type ip ether daddr ff:ff:ff:ff:ff:ff drop".to_owned(),
         Part::AcceptAnnouncement => {
-            let own = mac.replace(':', "");
-            format!(
-                "ether saddr {mac} {} @ll,176,48 0x{own} @ll,256,48 0x{own} accept",
-                announcement()
-            )
+            let accept = |mac: &str| {
+                let own = mac.replace(':', "");
+                format!(
+                    "ether saddr {mac} {} @ll,176,48 0x{own} @ll,256,48 0x{own} accept",
+                    announcement()
+                )
+            };
+            return allowed.map(accept).collect();
         }
         Part::AcceptGateway => format!("ether daddr {} accept", set_of(&filter.gateway_mac)),
         Part::AcceptIp | Part::AcceptArp | Part::NoRarp | Part::Nothing => {

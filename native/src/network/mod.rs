@@ -8,6 +8,7 @@
 //! startup in either role, so a promotion does not wait for a tool. A port is active while the guest runs on this node.
 //! A [`Watch`] repeats these steps when the host's network loses a port or its settings.
 
+mod addresses;
 mod announcement;
 mod attachment;
 mod cleanup;
@@ -26,6 +27,7 @@ mod watch;
 use std::io;
 use std::path::Path;
 
+pub use self::addresses::SourceAddress;
 pub use self::cleanup::Cleanup;
 pub use self::openvswitch::flush_fdb as flush_openvswitch_fdb;
 pub use self::port::Port;

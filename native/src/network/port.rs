@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
+use std::time::Instant;
 
+use super::addresses::{AddressTable, SourceAddress};
 use super::announcement;
 use super::attachment::Attachment;
 use super::cleanup::Cleanup;
@@ -20,6 +22,10 @@ pub struct Port {
     is_active: Cell<bool>,
     /// The VLANs on which the guest tags its own frames.
     tagged_vlans: RefCell<BTreeSet<u16>>,
+    /// The address that QEMU announces.
+    own: SourceAddress,
+    /// All other addresses of the guest.
+    addresses: RefCell<AddressTable>,
 }
 
 impl Port {
@@ -29,6 +35,11 @@ impl Port {
             attachment: Arc::new(Attachment::open(interface, cleanup)?),
             is_active: Cell::new(false),
             tagged_vlans: RefCell::new(tagged.copied().collect()),
+            own: SourceAddress {
+                mac: interface.address(),
+                vlan: None,
+            },
+            addresses: RefCell::default(),
         })
     }
 
@@ -52,31 +63,72 @@ impl Port {
         if self.is_active.get() == is_active {
             return Ok(());
         }
+        // A secondary does not know when the guest last used an address.
+        self.addresses.borrow_mut().refresh(Instant::now());
         self.attachment.set_active(is_active)?;
         self.is_active.set(is_active);
         Ok(())
     }
 
-    /// Writes one frame, with its header. QEMU's announcement is repeated on each tagged VLAN.
+    /// Writes one frame, with its header. QEMU's announcement is repeated on each tagged VLAN, and for each further address
+    /// of the guest. These copies pass the port's filter like any frame of the guest.
     ///
     /// # Errors
     /// See [`Tap::send`].
     pub fn send(&self, frame: &[u8]) -> io::Result<()> {
         self.tap().send(frame)?;
         self.observe(frame);
-        if !announcement::is_announcement(frame) {
+        if !announcement::is_announcement(frame) || announcement::source_of(frame) != Some(self.own)
+        {
             return Ok(());
         }
-        let vlans = self.tagged_vlans.borrow();
-        (vlans.iter()).try_for_each(|&vlan| self.tap().send(&announcement::with_tag(frame, vlan)))
+        for &vlan in self.tagged_vlans.borrow().iter() {
+            self.tap().send(&announcement::with_tag(frame, vlan))?;
+        }
+        let addresses = self.addresses().into_iter();
+        // The switches learn these addresses again, so the next promotion must announce them too.
+        self.addresses.borrow_mut().refresh(Instant::now());
+        (addresses.filter(|address| address.mac != self.own.mac))
+            .try_for_each(|address| self.tap().send(&announcement::announce(address)))
     }
 
-    /// Learns the VLAN of a frame from the guest, unless the port's VLANs are configured.
+    /// Forgets the source address of a frame from the network. An announcement would take it away from its new owner.
+    pub fn observe_inbound(&self, frame: &[u8]) {
+        if let Some(source) = announcement::source_of(frame) {
+            self.addresses
+                .borrow_mut()
+                .note_inbound(source, Instant::now());
+        }
+    }
+
+    /// Learns the source address of a frame from the guest.
     pub fn observe(&self, frame: &[u8]) {
-        if let (None, Some(vlan)) = (
-            &self.attachment.interface.port.vlan,
-            announcement::vlan_of(frame),
-        ) {
+        if let Some(source) = announcement::source_of(frame).filter(|source| *source != self.own) {
+            self.learn(source);
+        }
+    }
+
+    /// Whether the frame has one of the guest's source addresses.
+    pub fn is_from_guest(&self, frame: &[u8]) -> bool {
+        announcement::source_of(frame)
+            .is_some_and(|source| source == self.own || self.addresses.borrow().contains(source))
+    }
+
+    /// The guest's source addresses, except the one that QEMU announces.
+    pub fn addresses(&self) -> Vec<SourceAddress> {
+        self.addresses.borrow_mut().current(Instant::now())
+    }
+
+    /// Replaces those addresses.
+    pub fn set_addresses(&self, addresses: impl Iterator<Item = SourceAddress>) {
+        self.addresses.take();
+        addresses.for_each(|address| self.learn(address));
+    }
+
+    /// Also learns the address's VLAN, unless the port's VLANs are configured.
+    fn learn(&self, address: SourceAddress) {
+        self.addresses.borrow_mut().learn(address, Instant::now());
+        if let (None, Some(vlan)) = (&self.attachment.interface.port.vlan, address.vlan) {
             let mut vlans = self.tagged_vlans.borrow_mut();
             if vlans.len() < TRUNK_VLANS_MAX {
                 vlans.insert(vlan);

@@ -4,6 +4,7 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 
 use super::permit::{Acked, Matched, Promoted, Solo};
+use crate::network::SourceAddress;
 use crate::output_buffer::{OutputBuffer, PacketLog};
 
 /// A non-blocking packet device: the TAP devices or a simulation. See [`crate::interfaces`] for the packet format.
@@ -41,6 +42,22 @@ pub trait Device {
 
     /// Notes what an announcement needs to know about a packet that the guest has sent on another node.
     fn observe(&self, _packet: &[u8]) {}
+
+    /// Notes that the sender of a packet is outside the guest.
+    fn observe_inbound(&self, _packet: &[u8]) {}
+
+    /// Whether the packet has one of the guest's source addresses.
+    fn is_from_guest(&self, _packet: &[u8]) -> bool {
+        false
+    }
+
+    /// The source addresses that an announcement adds to QEMU's, with the numbers of their interfaces.
+    fn addresses(&self) -> Vec<(u8, SourceAddress)> {
+        Vec::new()
+    }
+
+    /// Replaces those addresses.
+    fn set_addresses(&self, _addresses: &[(u8, SourceAddress)]) {}
 
     /// Inbound packets that make the guest report its multicast groups.
     fn membership_queries(&self) -> Vec<Vec<u8>> {
@@ -121,6 +138,27 @@ impl<D: Device> Egress<D> {
     /// Shows the device a packet from a checkpoint. Sends nothing.
     pub fn observe(&self, packet: &[u8]) {
         self.device.observe(packet);
+    }
+
+    /// Shows the device an inbound packet. Only the primary calls this, because other nodes receive the guest's own broadcasts.
+    pub fn observe_inbound(&self, packet: &[u8]) {
+        self.device.observe_inbound(packet);
+    }
+
+    /// Whether a packet that a secondary has received is the guest's own. The guest must not get it back, because a bridge in
+    /// the guest would then look for the sender outside.
+    pub fn is_from_guest(&self, packet: &[u8]) -> bool {
+        self.device.is_from_guest(packet)
+    }
+
+    /// See [`Device::addresses`].
+    pub fn addresses(&self) -> Vec<(u8, SourceAddress)> {
+        self.device.addresses()
+    }
+
+    /// See [`Device::set_addresses`].
+    pub fn set_addresses(&self, addresses: &[(u8, SourceAddress)]) {
+        self.device.set_addresses(addresses);
     }
 
     /// Inbound packets for a promoted guest. Its answers tell snooping switches where its multicast groups are now.

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use super::{AgentServer, Device};
 use crate::interfaces::{Interfaces, agent_bytes, packet_of};
-use crate::network::Port;
+use crate::network::{Port, SourceAddress};
 
 /// Routes each packet by its interface number.
 #[derive(Debug)]
@@ -56,6 +56,30 @@ impl Device for HostDevice {
     fn observe(&self, packet: &[u8]) {
         if let Some((port, frame)) = self.ports.address(packet) {
             port.observe(frame);
+        }
+    }
+
+    fn observe_inbound(&self, packet: &[u8]) {
+        if let Some((port, frame)) = self.ports.address(packet) {
+            port.observe_inbound(frame);
+        }
+    }
+
+    fn is_from_guest(&self, packet: &[u8]) -> bool {
+        (self.ports.address(packet)).is_some_and(|(port, frame)| port.is_from_guest(frame))
+    }
+
+    fn addresses(&self) -> Vec<(u8, SourceAddress)> {
+        let of_port = |(port, number): (&Port, u8)| std::iter::repeat(number).zip(port.addresses());
+        self.ports.iter().zip(0..).flat_map(of_port).collect()
+    }
+
+    fn set_addresses(&self, addresses: &[(u8, SourceAddress)]) {
+        for (port, number) in self.ports.iter().zip(0..) {
+            let own = addresses
+                .iter()
+                .filter(|(interface, _)| *interface == number);
+            port.set_addresses(own.map(|(_, address)| *address));
         }
     }
 

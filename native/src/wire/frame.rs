@@ -109,6 +109,8 @@ pub enum FrameKind {
     DriveChangeCancel = 46,
     /// Primary: the chunks of one disk that have changed since one backup, outside any epoch.
     DiskChanges = 47,
+    /// Primary: the guest's further source addresses, outside any epoch.
+    Addresses = 48,
     /// Primary: asks the secondary to run the follower from the preceding checkpoint.
     Follow = 50,
     /// Primary: an outgoing packet of the current epoch, for comparison with the follower's output.
@@ -194,6 +196,7 @@ impl FrameKind {
             45 => Self::DriveChangeCommit,
             46 => Self::DriveChangeCancel,
             47 => Self::DiskChanges,
+            48 => Self::Addresses,
             50 => Self::Follow,
             51 => Self::Candidate,
             52 => Self::Matched,

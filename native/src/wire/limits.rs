@@ -9,7 +9,7 @@ pub const PROTOCOL_TPM: u16 = 13;
 /// The oldest protocol version that has compare mode.
 pub const PROTOCOL_COMPARE: u16 = 13;
 /// The newest protocol version that this engine supports.
-pub const PROTOCOL_MAX: u16 = 13;
+pub const PROTOCOL_MAX: u16 = 14;
 /// Size of a guest page, in bytes.
 pub const PAGE_BYTES: usize = 4096;
 /// Size of a frame's header, in bytes.

@@ -30,6 +30,7 @@
 //!    │                                                       │
 //!    │ Input*                     copies of inbound packets  │
 //!    │ DiskChanges*               the change record          │
+//!    │ Addresses*                 the guest's MAC addresses  │
 //!    │ Handover / HandoverAck     planned switchover         │
 //!    │ End / EndAck               the guest powered off      │
 //!    │              OutdateNotice the replica is outdated    │
@@ -79,7 +80,9 @@
 //! | 11 | `DiskMarks`, `DiskBegin`, `DiskCopy`, `DiskCopied`, `DiskStored` |
 //! | 12 | version negotiation; only the guest-visible part of the fingerprint must match; `DefinitionRequest`, `Definition`, `BootFileRequest`, `BootFile` (`link/transfer.rs`) |
 //! | 13 | discard entries in `DiskWrites`; `DriveChange`, `DriveChangeResult`, `DriveChangeCommit`, `DriveChangeCancel` (`role/primary/drive_change.rs`); `DiskChanges` (`disk/changes/record.rs`); `Follow`, `Candidate`, `Matched`, `Unmatched` (`compare.rs`); the machine may have a TPM |
+//! | 14 | `Addresses` (`addresses.rs`) |
 
+pub mod addresses;
 pub mod compare;
 pub mod compression;
 mod cpu_properties;

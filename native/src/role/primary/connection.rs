@@ -36,6 +36,9 @@ impl<P: Ports> Primary<P> {
             (self.peer).dial_if_due(engine, &self.guest, &self.output, may_replace);
         }
         self.peer.send_changes(&self.guest, gets_all_writes);
+        if gets_all_writes {
+            self.peer.send_addresses(engine, self.guest.generation());
+        }
         Ok(())
     }
 
@@ -198,6 +201,7 @@ impl<P: Ports> Primary<P> {
                     self.peer.note_outdated(&header, generation, &self.output);
                     return Err(LinkError::Closed);
                 }
+                FrameKind::Input if engine.egress.is_from_guest(frame.payload) => {}
                 // The former primary forwarded this packet. It is dropped if the guest's queue is full.
                 FrameKind::Input => _ = self.guest.vm.deliver(frame.payload)?,
                 FrameKind::Heartbeat if is_acked => self.peer.record_progress(engine.now()),

@@ -81,6 +81,7 @@ impl Ingress {
             }
             self.delivered += length;
             let packet = &guest.packet[..length];
+            engine.egress.observe_inbound(packet);
             // The packet is dropped if the guest's queue is full.
             let is_queued = guest.vm.deliver(packet).map_err(Fatal::Network)?;
             // The follower must get the same input.

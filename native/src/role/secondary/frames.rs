@@ -13,7 +13,7 @@ use crate::report::ReasonCode;
 use crate::role::host_clocks::Arrival;
 use crate::role::replica::ReplicaState;
 use crate::wire::disk_copies::decode_copies;
-use crate::wire::{ControlKind, FrameKind, Header, Step, TrialResult};
+use crate::wire::{ControlKind, FrameKind, Header, Step, TrialResult, addresses};
 
 /// Rejects frames that are invalid in this state. After a switchover, the old primary cannot send guest state. An
 /// initial sync cannot use an older generation than the connection's.
@@ -161,6 +161,11 @@ impl<P: Ports> Secondary<P> {
             }
             FrameKind::DiskChanges if self.replica.is_complete() => {
                 import_changes(self.guest.disks(), &header, frame.payload)?;
+            }
+            FrameKind::Addresses => {
+                let invalid =
+                    LinkError::unexpected(header.kind, "its list of addresses is invalid");
+                (engine.egress).set_addresses(&addresses::decode(frame.payload).ok_or(invalid)?);
             }
             FrameKind::TrialState => {
                 let limit = engine.sizes.device_state_bytes;

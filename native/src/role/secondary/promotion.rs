@@ -97,10 +97,11 @@ impl<P: Ports> Secondary<P> {
         }
         let [latest, earlier] = &self.replica.inputs;
         let mut buffered = 0;
-        for packet in earlier.iter().chain(latest.iter()) {
+        let is_inbound = |packet: &&[u8]| !engine.egress.is_from_guest(packet);
+        for packet in earlier.iter().chain(latest.iter()).filter(is_inbound) {
             self.guest.deliver(packet).map_err(Fatal::Network)?;
         }
-        for packet in self.ingress_buffer.recent(engine.now()) {
+        for packet in self.ingress_buffer.recent(engine.now()).filter(is_inbound) {
             self.guest.deliver(packet).map_err(Fatal::Network)?;
             buffered += 1;
         }
@@ -177,6 +178,7 @@ impl<P: Ports> Secondary<P> {
         self.guest.announce()?;
         self.guest.resume()?;
         let buffered = self.ingress_buffer.recent(engine.now());
+        let buffered = buffered.filter(|packet| !engine.egress.is_from_guest(packet));
         let queries = engine.egress.membership_queries();
         let inputs = follower.inputs.waiting().chain(buffered);
         for packet in inputs.chain(queries.iter().map(Vec::as_slice)) {
@@ -244,6 +246,7 @@ impl<P: Ports> Secondary<P> {
         reply: ReplyHandle,
     ) -> Result<Next<P>, Fatal> {
         engine.handle_memory();
+        engine.egress.set_addresses(&[]);
         let sized_for = self.guest.pages();
         let mut guest = match start_configured(engine, self.guest) {
             Ok(guest) => guest,

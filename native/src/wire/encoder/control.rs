@@ -63,6 +63,8 @@ pub enum ControlKind {
     DriveChangeCommit,
     /// See [`FrameKind::DriveChangeCancel`].
     DriveChangeCancel,
+    /// See [`FrameKind::Addresses`].
+    Addresses,
     /// See [`FrameKind::Follow`].
     Follow,
     /// See [`FrameKind::Candidate`].
@@ -105,6 +107,7 @@ impl ControlKind {
             Self::DriveChangeResult => FrameKind::DriveChangeResult,
             Self::DriveChangeCommit => FrameKind::DriveChangeCommit,
             Self::DriveChangeCancel => FrameKind::DriveChangeCancel,
+            Self::Addresses => FrameKind::Addresses,
             Self::Follow => FrameKind::Follow,
             Self::Candidate => FrameKind::Candidate,
             Self::Matched => FrameKind::Matched,

@@ -34,7 +34,7 @@ pub fn add_bridges() {
     }
 }
 
-fn specs(lab: &Lab, attach: impl Fn(&mut Value, u8)) -> [Value; 2] {
+pub fn specs(lab: &Lab, attach: impl Fn(&mut Value, u8)) -> [Value; 2] {
     [1, 2].map(|node| {
         let mut spec = spec(lab, node);
         add_to_cmdline(&mut spec, "kemari.shell=1");

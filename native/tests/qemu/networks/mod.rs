@@ -1,6 +1,7 @@
-//! Network attachments. `failover` runs guests. The other modules write frames to ports, without a guest.
+//! Network attachments. `addresses` and `failover` run guests. The other modules write frames to ports, without a guest.
 //! `host_vm` needs kernel features that not every test machine has.
 
+mod addresses;
 mod failover;
 mod filters;
 mod frames;

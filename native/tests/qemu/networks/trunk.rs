@@ -95,7 +95,7 @@ pub fn check_modes(lab: &Lab, bridge: &str, base: &Value) {
     }
 }
 
-fn assert_echoes(stream: &TcpStream, text: &str) {
+pub fn assert_echoes(stream: &TcpStream, text: &str) {
     let (mut writer, mut answer) = (stream, String::new());
     writeln!(writer, "{text}").expect("send");
     BufReader::new(stream)

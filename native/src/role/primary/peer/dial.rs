@@ -135,6 +135,7 @@ impl<P: Ports> Peer<P> {
         self.kernel.clone_from(&welcome.kernel);
         self.dial_errors = DialErrors::default();
         self.changes_sent = 0;
+        self.addresses_sent = None;
         engine.publish_rdma(&accepted.link);
         self.link = Some(accepted.link.with_protocol(welcome.protocol));
         self.ack_timeout = AckTimeout::default();

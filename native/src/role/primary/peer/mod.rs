@@ -2,6 +2,7 @@
 //! and its caller closes the link.
 
 mod ack_timeout;
+mod addresses;
 mod avoidance;
 mod base;
 mod changes;
@@ -17,6 +18,7 @@ use std::time::{Duration, Instant};
 use uuid::Uuid;
 
 use self::ack_timeout::AckTimeout;
+use self::addresses::SentAddresses;
 use self::avoidance::Avoidance;
 use self::base::{Base, KnownReplica};
 use self::delay::DelayMeter;
@@ -76,6 +78,7 @@ pub struct Peer<P: Ports> {
     dial_errors: DialErrors,
     /// The revision of the change record that has been sent on the current link.
     changes_sent: u64,
+    addresses_sent: Option<SentAddresses>,
 }
 
 impl<P: Ports> Peer<P> {
@@ -99,6 +102,7 @@ impl<P: Ports> Peer<P> {
             last_outdated_event: now,
             dial_errors: DialErrors::default(),
             changes_sent: 0,
+            addresses_sent: None,
         }
     }
 
