@@ -15,6 +15,8 @@ pub enum ReasonCode {
     ForeignDisk,
     /// A shared disk is not the same storage on both nodes.
     StorageDiffers,
+    /// The Ceph user may not blocklist the holder of a lock.
+    CephBlocklist,
     /// A code that this version does not know.
     #[serde(other)]
     Other,

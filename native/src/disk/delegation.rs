@@ -1,8 +1,9 @@
 //! Makes an NFS server recall the primary's delegations while the primary can still return them.
 //!
-//! A dead client's delegation blocks other clients until its lease expires, which takes 90 s on Linux. The engine opens
-//! images with `O_DIRECT`, for which the client declines a delegation. The primary's host still gets one if any process
-//! there opens the image without that flag, as `qemu-img info` does. The client keeps it while the engine has the image open.
+//! A dead client's delegation blocks other clients until its lease expires, which takes 90 s on Linux. The primary's host
+//! can get one whenever a process there opens the image without `O_DIRECT`. `qemu-img info` does that, and so does the engine
+//! for its image lock and for the image's stamp. An NFS 4.0 client cannot decline a delegation even with that flag. The client
+//! keeps the delegation while the engine has the image open.
 //!
 //! The secondary therefore opens each image for writing at intervals, and writes nothing. That conflicts with every
 //! delegation. After one conflict, Linux grants no further delegation while the file stays open (`fs/nfsd/nfs4state.c`).

@@ -249,7 +249,12 @@ impl Storage for Disks {
         let stores = &self.shared.stores;
         let opened = stores.iter().try_for_each(|store| store.open(others));
         let taken = opened.map_err(TakeOverError::from).and_then(|()| {
-            replay_for_promotion(stores, last, Stores::All)?;
+            let which = if self.is_locked() {
+                Stores::Copies
+            } else {
+                Stores::All
+            };
+            replay_for_promotion(stores, last, which)?;
             Ok(chip::load(&self.shared)?)
         });
         if taken.is_err() {
@@ -277,6 +282,18 @@ impl Storage for Disks {
         settings: &JournalSettings,
     ) -> Result<JournalHandle, JournalError> {
         (self.open_journaled(last, settings)).inspect_err(|_| self.abandon_take_over())
+    }
+
+    fn is_locked(&self) -> bool {
+        self.shared.stores.iter().any(Store::is_locked)
+    }
+
+    fn defer_replay(&self, last: Arc<Writes>) {
+        let mut state = self.shared.lock();
+        state.buffer.queue_replay(last);
+        chip::add_queued_writes(&mut state);
+        drop(state);
+        self.shared.changed.notify_all();
     }
 
     fn has_journal(&self) -> bool {

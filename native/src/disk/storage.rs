@@ -47,7 +47,7 @@ pub trait Storage: DiskReplicas {
     }
 
     /// Opens the backends and replays the last epoch before the guest resumes on this host. Blocks until the data is
-    /// durable.
+    /// durable. If the disks stay [locked](Storage::is_locked), the shared disks still lack that epoch.
     ///
     /// # Errors
     /// A [`TakeOverError`], including a lock conflict with [`OtherHolders::Live`]. No backend is left open.
@@ -78,6 +78,14 @@ pub trait Storage: DiskReplicas {
         let (store, why) = ("this storage".to_owned(), "it has no files".to_owned());
         Err(JournalError::Unsupported { store, why })
     }
+
+    /// Whether a take-over has failed to break the lock that a storage server keeps for the old primary.
+    fn is_locked(&self) -> bool {
+        false
+    }
+
+    /// Breaks that lock and then replays `last`, in the background and with retries. The guest's writes wait meanwhile.
+    fn defer_replay(&self, _last: Arc<Writes>) {}
 
     /// Whether the shared disks lack the writes of an open failover journal.
     fn has_journal(&self) -> bool {

@@ -15,6 +15,7 @@ use super::identity::{is_remote, sysfs_dir};
 use super::luks;
 use super::rbd_lock;
 use super::store_error::StoreError;
+use crate::spec::RbdSource;
 
 /// The minimum block size.
 const SECTOR_BYTES: u32 = 512;
@@ -46,12 +47,11 @@ impl Location {
         }
     }
 
-    /// Breaks a lock that the storage server keeps for a failed host.
-    pub(super) fn break_lock(&self) {
-        if let Self::Image(image) = self
-            && let Some(source) = &image.rbd
-        {
-            rbd_lock::break_lock(source, &image.name);
+    /// The source, if the backend is a Ceph image.
+    pub(super) fn rbd(&self) -> Option<&RbdSource> {
+        match self {
+            Self::Raw(_) => None,
+            Self::Image(image) => image.rbd.as_deref(),
         }
     }
 

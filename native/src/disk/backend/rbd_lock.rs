@@ -1,10 +1,13 @@
 //! Breaks the exclusive lock that a failed host has left on a Ceph image.
 //!
 //! librbd would break the lock itself, but only when Ceph has missed the holder for 30 s. Both ways blocklist the holder.
+//! If the Ceph user may not do that, the lock never goes away, and librbd fails every write.
 
 use std::io;
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use rustix::io::Errno;
 use serde::Deserialize;
 
 use crate::limits::RBD_REQUEST_TIMEOUT;
@@ -14,29 +17,63 @@ use crate::spec::{RbdSource, Server};
 const MANAGED: &str = "auto ";
 
 /// An entry of `rbd lock list`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 struct Held {
     id: String,
     locker: String,
     address: String,
 }
 
-/// The caller must have closed the image, and the cluster must have stopped or fenced every other writer. A failure only
-/// delays the first write.
-pub(super) fn break_lock(source: &RbdSource, store: &str) {
-    let broken = managed_lock(source).and_then(|held| {
-        let Some(held) = held else { return Ok(()) };
-        run(source, &["lock", "remove", &held.id, &held.locker])?;
-        tracing::info!(store, holder = held.address, "broke the exclusive lock");
-        Ok(())
-    });
-    if let Err(error) = broken {
-        tracing::warn!(
-            store,
-            %error,
-            "failed to check or break the exclusive lock; writes may wait 30 s. Install ceph-common, and give the Ceph user 'profile rbd'"
-        );
+/// The lock of a failed host, from its discovery until it is broken.
+#[derive(Debug, Default)]
+pub(super) struct StaleLock(Mutex<Option<Held>>);
+
+impl StaleLock {
+    /// The caller must have closed the image, and the cluster must have stopped or fenced every other writer.
+    pub fn find_and_break(&self, source: &RbdSource, store: &str) {
+        let found = managed_lock(source).unwrap_or_else(|error| {
+            tracing::warn!(
+                store,
+                %error,
+                "failed to check the exclusive lock; writes may wait 30 s. Install ceph-common"
+            );
+            None
+        });
+        *self.held() = found.filter(|held| remove(source, store, held).is_err());
     }
+
+    pub fn is_held(&self) -> bool {
+        self.held().is_some()
+    }
+
+    /// Tries again to break the lock. Never breaks the lock of a later holder, which may be this host.
+    pub fn retry(&self, source: &RbdSource, store: &str) -> io::Result<()> {
+        let Some(held) = self.held().clone() else {
+            return Ok(());
+        };
+        if managed_lock(source)?.as_ref() == Some(&held) {
+            remove(source, store, &held)?;
+        }
+        *self.held() = None;
+        Ok(())
+    }
+
+    fn held(&self) -> MutexGuard<'_, Option<Held>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Fails with [`io::ErrorKind::PermissionDenied`] if the user may not blocklist the holder.
+fn remove(source: &RbdSource, store: &str, held: &Held) -> io::Result<()> {
+    let output = output(source, &["lock", "remove", &held.id, &held.locker])?;
+    if output.status.code() == Some(Errno::ACCESS.raw_os_error()) {
+        let user = source.auth.as_ref().map_or("admin", |auth| &auth.user);
+        let remedy = format!("give the Ceph user client.{user} the capability mon 'profile rbd'");
+        return Err(io::Error::new(io::ErrorKind::PermissionDenied, remedy));
+    }
+    stdout_of(output)?;
+    tracing::info!(store, holder = held.address, "broke the exclusive lock");
+    Ok(())
 }
 
 fn managed_lock(source: &RbdSource) -> io::Result<Option<Held>> {
@@ -56,14 +93,21 @@ pub(super) fn has_journaling(source: &RbdSource) -> io::Result<bool> {
 }
 
 fn run(source: &RbdSource, arguments: &[&str]) -> io::Result<Vec<u8>> {
-    let output = Command::new("rbd")
+    stdout_of(output(source, arguments)?)
+}
+
+fn output(source: &RbdSource, arguments: &[&str]) -> io::Result<Output> {
+    Command::new("rbd")
         .args(arguments)
         .args(options(source))
         .env_clear()
         .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
         .stdin(Stdio::null())
         .output()
-        .map_err(|error| io::Error::other(format!("cannot run rbd: {error}")))?;
+        .map_err(|error| io::Error::other(format!("cannot run rbd: {error}")))
+}
+
+fn stdout_of(output: Output) -> io::Result<Vec<u8>> {
     if output.status.success() {
         return Ok(output.stdout);
     }

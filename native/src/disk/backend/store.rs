@@ -4,6 +4,7 @@
 
 mod journaled;
 mod resize;
+mod stale_lock;
 
 use std::io;
 use std::ops::Range;
@@ -22,6 +23,7 @@ use super::buffer::Buffer;
 use super::identity::{StorageIdentity, identify_storage, identity_of};
 use super::location::Location;
 use super::lock::{Lock, OtherHolders};
+use super::rbd_lock::StaleLock;
 use super::store_error::StoreError;
 use super::throttle::Throttle;
 use crate::disk::backend::writeback_error::WritebackError;
@@ -52,6 +54,7 @@ pub struct Store {
     /// Each I/O operation holds the read lock.
     opened: RwLock<Option<Opened>>,
     activity: Arc<Activity>,
+    stale_lock: StaleLock,
 }
 
 #[derive(Debug)]
@@ -89,6 +92,7 @@ impl Store {
             throttle: None,
             opened: RwLock::default(),
             activity: Arc::default(),
+            stale_lock: StaleLock::default(),
         })
     }
 
@@ -281,7 +285,7 @@ impl Store {
             user,
         })?;
         if others == OtherHolders::Gone && self.is_shared() {
-            self.place.break_lock();
+            self.break_lock();
         }
         let (backing, bytes) = self.place.open(self.read_only).map_err(failed)?;
         self.verify_identity()?;

@@ -26,6 +26,15 @@ pub enum WritebackError {
         #[source]
         source: io::Error,
     },
+    /// The storage server keeps the lock of a failed host. Nothing was written.
+    #[error("failed to break the old primary's lock on {store}")]
+    Locked {
+        /// The backend name.
+        store: String,
+        /// The reason, or the remedy.
+        #[source]
+        source: io::Error,
+    },
     /// A resync would overwrite data that may exist nowhere else. Nothing was written.
     #[error("unknown data on {disks}, which is not a copy of the guest's disk")]
     Foreign {
@@ -45,6 +54,9 @@ impl WritebackError {
     pub fn code(&self) -> Option<ReasonCode> {
         match self {
             Self::Foreign { .. } => Some(ReasonCode::ForeignDisk),
+            Self::Locked { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => {
+                Some(ReasonCode::CephBlocklist)
+            }
             _ => ReasonCode::of(self),
         }
     }

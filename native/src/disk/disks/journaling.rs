@@ -139,7 +139,9 @@ fn open_twins(
     others: OtherHolders,
 ) -> Result<Vec<Store>, JournalError> {
     let twins = (numbers.iter()).map(|number| shared.stores[*number].open_twin(read_only, others));
-    Ok(twins.collect::<Result<_, _>>()?)
+    let twins: Vec<Store> = twins.collect::<Result<_, _>>()?;
+    twins.iter().try_for_each(Store::unlock)?;
+    Ok(twins)
 }
 
 fn unsupported(store: &Store, why: String) -> JournalError {

@@ -541,3 +541,28 @@ fn flush_error_during_drain_reaches_guest() {
         "the guest gets the error after it resumes"
     );
 }
+
+#[test]
+fn a_deferred_epoch_is_visible_at_once_and_stored_when_the_backend_allows_it() {
+    let folder = tempfile::tempdir().expect("create a directory");
+    let disks = disks(&folder, 40 * BLOCK);
+    disks.use_as_chip(0);
+    // A closed backend refuses the replay, like a locked one.
+    disks.close();
+    let (mut last, mut data) = (Writes::new(1), Buffer::new(BLOCK));
+    data.fill(7);
+    last.write(0, 0, Bytes::from_owner(data));
+    disks.defer_replay(Arc::new(last));
+    assert!(disks.shared.lock().blocks_writes());
+    let mut read = Buffer::new(BLOCK);
+    disks.device(0).read(0, &mut read).expect("read");
+    assert_eq!(read[..], [7; BLOCK]);
+    assert_eq!(
+        disks.chip(0).expect("a chip").contents()[..BLOCK],
+        [7; BLOCK]
+    );
+    disks.open(OtherHolders::Live).expect("open");
+    wait_for(&disks);
+    let stored = fs::read(folder.path().join("store")).expect("read");
+    assert_eq!(stored[..BLOCK], [7; BLOCK]);
+}

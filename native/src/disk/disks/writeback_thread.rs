@@ -21,11 +21,14 @@ pub(super) fn run(shared: &Shared) {
         if has_ended {
             return;
         }
-        let done = match &next {
+        // The failed host that holds a lock has written a part of the first epoch.
+        is_retry |= shared.stores.iter().any(Store::is_locked);
+        let unlocked = shared.stores.iter().try_for_each(Store::unlock);
+        let done = unlocked.and_then(|()| match &next {
             Some(writes) if is_retry => replay(&shared.stores, writes, Stores::All),
             Some(writes) => apply(&shared.stores, writes, Stores::All),
             None => shared.stores.iter().try_for_each(Store::probe),
-        };
+        });
         is_retry = next.is_some() && done.is_err();
         if let Err(lost) = done {
             let mut state = shared.lock();

@@ -17,7 +17,7 @@ use super::server::Medium;
 use crate::disk::backend::buffer::Buffer;
 use crate::disk::backend::store_error::StoreError;
 use crate::disk::nbd::{Export, Failure};
-use crate::disk::shared::{Mode, Shared};
+use crate::disk::shared::{Mode, Shared, State};
 use crate::wake::Wake;
 
 /// Reads each image from its open store. An image with pending changes is newer and stays.
@@ -37,6 +37,16 @@ pub fn load(shared: &Shared) -> Result<(), StoreError> {
         }
     }
     Ok(())
+}
+
+/// Adds the writes that the stores still lack to the loaded images.
+pub fn add_queued_writes(state: &mut State) {
+    for (&disk, image) in &mut state.chips {
+        let queued = state
+            .buffer
+            .find_due(disk, &(0..image.contents.len() as u64));
+        queued.overlay(0, &mut image.contents);
+    }
 }
 
 /// Gives access to one image. Its user sends one request at a time.

@@ -130,6 +130,11 @@ impl WriteBuffer {
         self.queue_writeback(Arc::new(writes))
     }
 
+    /// Queues the last acknowledged epoch of a failed host. Later writes wait behind it, even if it is empty.
+    pub fn queue_replay(&mut self, last: Arc<Writes>) {
+        self.due.push_back(last);
+    }
+
     fn queue_writeback(&mut self, writes: Arc<Writes>) -> Arc<Writes> {
         if !writes.is_empty() {
             self.due.push_back(Arc::clone(&writes));

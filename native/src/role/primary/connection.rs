@@ -32,7 +32,9 @@ impl<P: Ports> Primary<P> {
             (self.may_replace_link(), self.replicates_all_writes());
         // The target would take a new connection as proof that the guest still runs here.
         // A replica would rely on the shared disks, which lack the writes of a failover journal.
-        if !self.is_offered() && !self.guest.disks().has_journal() {
+        // With a replica, a locked disk would cause a failover to a node that cannot write either.
+        let disks = self.guest.disks();
+        if !self.is_offered() && !disks.has_journal() && !disks.is_locked() {
             (self.peer).dial_if_due(engine, &self.guest, &self.output, may_replace);
         }
         self.peer.send_changes(&self.guest, gets_all_writes);

@@ -101,7 +101,8 @@ impl<P: Ports> Primary<P> {
     /// Checks the write-back and releases the output that was waiting for it.
     fn poll_write_back(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
         let is_entering_solo = matches!(self.output.mode(), Mode::EnteringSolo(_));
-        if self.output.is_writing_back() || is_entering_solo || self.disk_health.is_probing() {
+        let may_fail = self.disk_health.is_probing() || self.guest.disks().is_locked();
+        if self.output.is_writing_back() || is_entering_solo || may_fail {
             let can_take_over = self.has_promotable_replica();
             (self.disk_health).check_write_back(engine, self.guest.disks(), can_take_over)?;
             self.release_if_durable(engine);

@@ -29,7 +29,7 @@ impl<P: Ports> Primary<P> {
         primary
     }
 
-    /// Takes over a running follower. Its `unsent` and later output waits until its held disk writes are durable.
+    /// Takes over a running guest with pending disk writes. Its `unsent` and later output waits until they are durable.
     pub fn begin_with_backlog(
         engine: &mut Engine<P>,
         guest: P::Vm,

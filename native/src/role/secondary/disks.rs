@@ -154,9 +154,15 @@ impl DiskState {
                 }
             }),
         };
+        // A guest that has powered off closes its disks at once, so its last writes cannot wait.
+        if refusal.is_none() && replica.ended && disks.is_locked() && !last.is_empty() {
+            disks.close();
+            let message = "failed to break the old primary's lock: give the Ceph user the capability mon 'profile rbd'";
+            return Some((ErrorCode::DiskUnavailable, message.to_owned()));
+        }
         if refusal.is_none() {
             // An abandoned promotion deletes its journal, so the shared disks may still lack these writes.
-            if self.journal.is_none() {
+            if self.journal.is_none() && !disks.is_locked() {
                 replica.writes = Arc::default();
             }
             self.stored_epoch = (disks.copies() > 0).then_some(replica.epoch);

@@ -60,6 +60,7 @@ impl<P: Ports> Secondary<P> {
         reply: ReplyHandle,
     ) -> Result<Next<P>, Fatal> {
         engine.egress.set_active(true);
+        let awaits_replay = self.defer_replay_if_locked();
         if self.comparison.is_ahead() {
             return self.promote_follower(engine, generation, reply);
         }
@@ -86,7 +87,7 @@ impl<P: Ports> Secondary<P> {
         let promotion = Promoted::ordered(generation);
         let permit = (!is_kept).then(|| Solo::promoted(promotion));
         // In a completed role reversal, the former primary has already released all output.
-        if !is_kept || self.replica.state != ReplicaState::HandedOver {
+        if !awaits_replay && (!is_kept || self.replica.state != ReplicaState::HandedOver) {
             self.send_unreleased(engine, promotion);
         }
         self.guest.announce()?;
@@ -131,6 +132,10 @@ impl<P: Ports> Secondary<P> {
             primary_buffers: self.primary_buffers,
         };
         let primary = match (permit, self.role_reversal.holder.take()) {
+            (Some(permit), _) if awaits_replay => {
+                let unsent = &self.replica.unreleased;
+                Primary::begin_with_backlog(engine, self.guest, permit, unsent, beginning)
+            }
             (Some(permit), _) => Primary::begin(engine, self.guest, permit, beginning),
             (None, Some(ReplicaHolder { generation, node })) => {
                 let (link, kernel) = match self.peer.connection.take() {
@@ -155,6 +160,17 @@ impl<P: Ports> Secondary<P> {
         };
         reply.promoted(PromoteMode::Hot);
         Ok(Next::Primary(Box::new(primary)))
+    }
+
+    /// Lets the guest resume although its disks are still locked. Returns true if they lack writes of the last epoch. Output
+    /// must then wait, because it can confirm those writes (I6).
+    fn defer_replay_if_locked(&self) -> bool {
+        let (disks, last) = (self.guest.disks(), &self.replica.writes);
+        let is_deferred = disks.is_locked() && !self.replica.ended;
+        if is_deferred {
+            disks.defer_replay(last.clone());
+        }
+        is_deferred && !last.is_empty()
     }
 
     /// Promotes the follower, whose state is the only one that covers the matched output.

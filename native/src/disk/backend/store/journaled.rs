@@ -6,6 +6,7 @@ use super::{Opened, Store};
 use crate::disk::backend::backing::Backing;
 use crate::disk::backend::blocks::Blocks;
 use crate::disk::backend::lock::OtherHolders;
+use crate::disk::backend::rbd_lock::StaleLock;
 use crate::disk::backend::store_error::StoreError;
 
 impl Store {
@@ -28,6 +29,7 @@ impl Store {
             throttle: None,
             opened: RwLock::default(),
             activity: Arc::clone(&self.activity),
+            stale_lock: StaleLock::default(),
             ..*self
         };
         twin.open(others).map(|()| twin)
