@@ -140,6 +140,8 @@ fn connection() -> Vec<u8> {
     for &kind in CONTROLS_13 {
         encoder.control(kind, 7, 1, b"contents");
     }
+    // Version 14.
+    encoder.control(ControlKind::Addresses, 7, 1, b"contents");
     wire.extend(written(&mut outgoing, &[]));
     wire
 }
