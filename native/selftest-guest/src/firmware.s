@@ -32,6 +32,8 @@ KEMARI_SELFTEST_FIRMWARE:
 .set .LLAST_WRITES, 0xa00           # one number for each sector
 .set .LPVCLOCK, 0x1000              # only KVM writes to this page
 .set .LSTEAL_TIME, 0x6000           # and to this one
+.set .LTSC_TO_NS_FACTOR, .LPVCLOCK+24   # ns = (ticks << shift) * factor >> 32
+.set .LTSC_TO_NS_SHIFT, .LPVCLOCK+28    # signed
 .set .LPACKET, 0x2000               # virtio header, then the frame
 .set .LETHERNET, .LPACKET+10
 .set .LIP, .LETHERNET+14
@@ -171,8 +173,7 @@ KEMARI_SELFTEST_FIRMWARE:
     install .LRTC, .Lrtc
     install .LPIT, .Lpit
     install .LNIC, .Lnic
-    apic 0x3e, 0xb                  # timer: undivided, one-shot
-    apic 0x32, (0x40+.LTIMER)
+    call .Lprepare_timer
     begin_step .LINIT
     start_vcpu 1, 0x1000
     await_step .LINIT
@@ -332,14 +333,50 @@ KEMARI_SELFTEST_FIRMWARE:
     je 2b
     ret
 
+# Selects the TSC-deadline mode of the APIC timer if the CPU has it, as Linux does. That mode needs the TSC frequency from KVM.
+.Lprepare_timer:
+    mov $1, %eax
+    cpuid
+    bt $24, %ecx
+    jnc 1f
+    cmpl $0, .LTSC_TO_NS_FACTOR
+    je 1f
+    movb $1, {USES_TSC_DEADLINE}
+    apic 0x32, (0x40040+.LTIMER)
+    ret
+1:  apic 0x3e, 0xb                  # undivided, one-shot
+    apic 0x32, (0x40+.LTIMER)
+    ret
+
+# Makes the APIC timer expire in eax nanoseconds.
+.Lstart_timer:
+    mov $0x38, %ecx                 # the initial count
+    xor %edx, %edx
+    cmpb $0, {USES_TSC_DEADLINE}
+    je .Lwrite_apic
+    xchg %eax, %edx
+    divl .LTSC_TO_NS_FACTOR
+    mov .LTSC_TO_NS_SHIFT, %cl
+    test %cl, %cl
+    js 1f
+    shr %cl, %eax
+    jmp 2f
+1:  neg %cl
+    shl %cl, %eax
+2:  mov %eax, %ecx
+    rdtsc
+    add %ecx, %eax
+    adc $0, %edx
+    mov $0x6e0, %ecx                # IA32_TSC_DEADLINE
+    wrmsr
+    ret
+
 .Lsleep:
     mov $500000, %eax               # 0.5 ms
 .Lsleep_for:
     push %ebx
     mov .LHANDLED+.LTIMER*4, %ebx
-    mov $0x38, %ecx
-    xor %edx, %edx
-    call .Lwrite_apic
+    call .Lstart_timer
 1:  sti
     hlt
     cli

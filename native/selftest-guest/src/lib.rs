@@ -28,6 +28,8 @@ pub const OMIT_IPI: usize = 0x581;
 pub const RTC_INDEX: usize = 0x582;
 /// Guest address of a byte that is set if the guest has found a video adapter.
 pub const HAS_VIDEO: usize = 0x583;
+/// Guest address of a byte that is set if the APIC timer runs in TSC-deadline mode. Otherwise it runs in one-shot mode.
+pub const USES_TSC_DEADLINE: usize = 0x584;
 /// Guest address of a byte. If it is set, each round also writes through KVM's emulator and to a memory slot that is then deleted.
 /// KVM then updates the steal time too.
 pub const UNUSUAL_WRITES: usize = 0x590;
@@ -64,6 +66,7 @@ global_asm!(
     OMIT_IPI = const OMIT_IPI,
     RTC_INDEX = const RTC_INDEX,
     HAS_VIDEO = const HAS_VIDEO,
+    USES_TSC_DEADLINE = const USES_TSC_DEADLINE,
     UNUSUAL_WRITES = const UNUSUAL_WRITES,
     SENDS_SMI = const SENDS_SMI,
     COLD_PAGES = const COLD_PAGES,

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use kemari_selftest_guest::{
     COLD_PAGES, HAS_VIDEO, INIT, Load, OMIT_IPI, SENDS_SMI, Status, TIMER, TSC_SHIFT,
-    UNUSUAL_WRITES,
+    UNUSUAL_WRITES, USES_TSC_DEADLINE,
 };
 use serde_json::{Value, json};
 
@@ -81,6 +81,10 @@ pub(super) fn check(
     } else {
         results.pass(Check::VideoMemory);
     }
+    let timer = match test.byte(USES_TSC_DEADLINE) {
+        0 => "one-shot timer",
+        _ => "TSC-deadline timer",
+    };
     // Only one QEMU can open the disk.
     drop(test);
     for (number, checkpoint) in series.iter().enumerate() {
@@ -93,7 +97,7 @@ pub(super) fn check(
         load_and_run(&mut loaded, number + 1, checkpoint, is_kvm, results)?;
     }
     results.pass_with(Check::Load, format!("{count} checkpoints"));
-    results.pass(Check::Interrupts);
+    results.pass_with(Check::Interrupts, timer.to_owned());
     for check in [Check::VcpuState, Check::InitSignal, Check::Tsc] {
         if !results.checks.contains_key(&check) {
             results.pass(check);

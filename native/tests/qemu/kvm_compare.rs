@@ -1,4 +1,4 @@
-//! Compare mode under KVM, where each rollback must also reload kvmclock, the TSC and the interrupt controllers.
+//! Compare mode under KVM, where each rollback must also reload kvmclock, the TSC, its deadline and the interrupt controllers.
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +8,10 @@ use crate::common::compare::{Client, counter, paws_drops, start_engine, suspend_
 use crate::common::disk::{WriteVerifier, stored, with_replicated_disk};
 use crate::common::engine::spec;
 use crate::common::eventually;
-use crate::common::kvm::{assert_runs_under_kvm, in_kvm_guest_lab, is_in_host_vm};
+use crate::common::kvm::{
+    add_deadline_timer, assert_deadline_timer_fires, assert_runs_under_kvm, in_kvm_guest_lab,
+    is_in_host_vm,
+};
 
 /// Allowed difference between the time that passes in the guest and on the host.
 const CLOCK_TOLERANCE: Duration = Duration::from_millis(250);
@@ -21,6 +24,7 @@ fn follower_with_two_vcpus_takes_over_with_its_writes_and_the_right_time() {
             spec["machine"]["accel"] = json!("kvm");
             spec["machine"]["vcpus"] = json!(2);
             spec["tuning"]["flush"] = json!("memory");
+            add_deadline_timer(&mut spec);
             if is_in_host_vm() {
                 // A rollback takes seconds there.
                 spec["limits"]["max_epoch_age_ms"] = json!(10_000);
@@ -62,5 +66,6 @@ fn follower_with_two_vcpus_takes_over_with_its_writes_and_the_right_time() {
         verifier.check();
         assert_eq!(stored(&copy), verifier.confirmed);
         assert_eq!(paws_drops(), drops);
+        assert_deadline_timer_fires(2);
     });
 }

@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use serde_json::{Value, json};
 
 use super::engine::Engine;
+use super::shell::{add_to_cmdline, run};
 use super::{Lab, in_guest_lab, skip};
 
 /// Whether the tests run in the host VM, where a nested page fault takes about 150 µs.
@@ -72,4 +73,22 @@ pub fn assert_runs_under_kvm(engine: &Engine, vcpus: usize) {
         .filter(|target| target.to_string_lossy().starts_with("anon_inode:kvm-vcpu:"))
         .count();
     assert_eq!(found, vcpus, "KVM vCPU descriptors of QEMU");
+}
+
+/// Gives the guest the TSC-deadline timer, which nearly every guest on an Intel host uses. KVM also emulates it on AMD hosts.
+pub fn add_deadline_timer(spec: &mut Value) {
+    let cpu = &mut spec["machine"]["cpu"];
+    *cpu = json!(format!("{},tsc-deadline=on", cpu.as_str().expect("a CPU")));
+    add_to_cmdline(spec, "kemari.shell=1");
+}
+
+/// Asserts that each of the guest's `vcpus` uses the TSC-deadline timer, and that the timer ends a sleep.
+pub fn assert_deadline_timer_fires(vcpus: usize) {
+    for vcpu in 0..vcpus {
+        let device = format!("/sys/devices/system/clockevents/clockevent{vcpu}/current_device");
+        let mask = 1 << vcpu;
+        let command =
+            format!("busybox taskset {mask:x} busybox usleep 50000 && busybox cat {device}");
+        assert_eq!(run(&command), "lapic-deadline", "vCPU {vcpu}");
+    }
 }
