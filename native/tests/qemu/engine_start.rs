@@ -289,6 +289,28 @@ fn device_with_unreplicated_memory_is_refused() {
 }
 
 #[test]
+fn only_a_qemu_before_version_11_gets_the_option_debug_threads() {
+    in_lab(|lab| {
+        for (version, gets_option) in [("10.2.1", true), ("11.0.0", false), ("unknown", false)] {
+            let script = format!(
+                "[ \"$1\" != -version ] || exec echo QEMU emulator version {version}; exec $QEMU \"$@\""
+            );
+            let mut spec = bare_spec(lab, 1);
+            spec["machine"]["qemu"] = json!(qemu_script(lab, version, &script));
+            let engine = Engine::start(&spec);
+            engine.wait_state("empty");
+            let words = fs::read_to_string(format!("/proc/{}/cmdline", engine.qemu_pid()));
+            assert_eq!(
+                words.expect("QEMU runs").contains("debug-threads"),
+                gets_option,
+                "{version}"
+            );
+            engine.stop();
+        }
+    });
+}
+
+#[test]
 fn machine_type_alias_is_refused_with_its_versioned_name() {
     in_lab(|lab| {
         let versions = std::process::Command::new("/usr/bin/qemu-system-x86_64")

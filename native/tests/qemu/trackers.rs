@@ -72,8 +72,6 @@ fn guests_of_various_sizes_survive_failover() {
             let [first, second] = [1, 2].map(|node| {
                 let mut spec = spec(lab, node);
                 shape(&mut spec, vcpus, memory_mib);
-                // QEMU before 11.0 names its threads only on request.
-                spec["machine"]["qemu_arguments"] = json!(["-name", "debug-threads=on"]);
                 Engine::start(&spec)
             });
             first.promote("cold", 1).expect("cold");

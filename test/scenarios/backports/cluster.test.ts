@@ -84,9 +84,8 @@ test('QEMU and its storage daemon have no io_uring, and QEMU reports no deprecat
   );
   expect(descriptors).toContain(DISK);
   expect(descriptors).not.toContain('io_uring');
-  // QEMU before 11 needs debug-threads.
   const log = await shell(primary, `cat /run/kemari/${RESOURCE}/qemu*.log`);
-  expect(log.replaceAll(/^.*debug-threads.*$/gm, '')).not.toContain('deprecated');
+  expect(log).not.toMatch(/deprecat/i);
 });
 
 test('the guest boots with virtio on the new QEMU, keeps its TPM, and survives a power failure', async () => {

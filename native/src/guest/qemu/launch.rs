@@ -20,6 +20,7 @@ use crate::guest::qemu::monitor::incoming::Incoming;
 use crate::guest::qemu::monitor::state_gate::StateGate;
 use crate::guest::qemu::output::QemuLog;
 use crate::guest::qemu::spawn::{Backends, MonitorSockets, confine, spawn};
+use crate::guest::qemu::thread_names;
 use crate::guest::qemu::tpm::Tpm;
 use crate::limits::{QEMU_START_TIMEOUT, QMP_TIMEOUT};
 use crate::spec::{Machine, Spec};
@@ -63,6 +64,7 @@ pub(super) fn launch(
     let arguments =
         |fds: Descriptors<'_>| command::arguments(machine, &spec.resource, accel, fds, purpose);
     let spawned = spawn(spec, arguments, purpose, backends, &extra, |qemu, fds| {
+        qemu.args(thread_names::arguments(&machine.qemu));
         for (variable, number) in [
             ("KEMARI_PRELOAD_SOCKET", qemu_preload.as_raw_fd()),
             ("KEMARI_PRELOAD_ORDERS", fds.run_control),

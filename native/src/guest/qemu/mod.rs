@@ -14,6 +14,7 @@ pub mod qmp;
 mod repair;
 pub(super) mod spawn;
 mod test_restore;
+mod thread_names;
 mod tpm;
 
 pub use process::{Guest, StandbyQemu};

@@ -179,7 +179,7 @@ fn arguments(
 ) -> Vec<OsString> {
     let machine = &spec.machine;
     let options = [
-        ("-name", format!("guest={},debug-threads=on", spec.resource)),
+        ("-name", format!("guest={}", spec.resource)),
         ("-uuid", machine.uuid.to_string()),
         ("-xen-domid", report.domain.to_string()),
         // Xen emulates the HPET.

@@ -110,7 +110,7 @@ fn visible_element(set: &str, element: &str, is_same_version: bool) -> Option<St
     let is_visible = match set {
         "QEMU's arguments" => return visible_option(element),
         "devices" => return visible_device(element, is_same_version),
-        // Each QEMU version adds internal properties. The CPUID bits cover the feature flags.
+        // Each QEMU version adds internal properties. The CPUID bits and `extended` cover the feature flags.
         "CPU features" => is_same_version || starts_with_any(element, &CPU_IDENTITY),
         "CPU bits" => !TOPOLOGY_BITS.contains(&element),
         _ => true,

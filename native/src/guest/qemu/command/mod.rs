@@ -77,9 +77,7 @@ pub fn arguments(
         }
         Purpose::TestRestore => ("-trial", "off"),
     };
-    // virsh gets the vCPU times from the thread names. QEMU 11 always sets them, and warns about the option.
-    let name = format!("guest={resource}{suffix},debug-threads=on");
-    add("-name", name.into());
+    add("-name", format!("guest={resource}{suffix}").into());
     add("-uuid", machine.uuid.to_string().into());
     add(
         "-machine",
@@ -332,7 +330,7 @@ mod tests {
         let (waits, tries) = (with(Purpose::Incoming), with(Purpose::TestRestore));
         assert_eq!(waits.len(), tries.len());
         let differs: Vec<_> = waits.iter().zip(&tries).filter(|(w, t)| w != t).collect();
-        let wanted = ["guest=vm1-trial,", "share=off", "socket,id=orders"];
+        let wanted = ["guest=vm1-trial", "share=off", "socket,id=orders"];
         assert_eq!(differs.len(), wanted.len());
         for ((_, tries), wanted) in differs.iter().zip(wanted) {
             assert!(tries.to_string_lossy().contains(wanted), "{tries:?}");

@@ -5,9 +5,8 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 
-use serde_json::json;
-
 use crate::guest::error::{GuestError, call};
+use crate::guest::qemu::machine::identity::hmp;
 use crate::guest::qemu::monitor::Monitor;
 
 /// A RAM block in a QEMU process.
@@ -26,8 +25,7 @@ impl DeviceMemory {
         pid: u32,
         (block, guest_address, bytes): (&str, u64, usize),
     ) -> Result<Self, GuestError> {
-        let command = json!({"command-line": format!("gpa2hva {guest_address:#x}")});
-        let reply = monitor.execute("human-monitor-command", &command)?;
+        let reply = hmp(monitor, &format!("gpa2hva {guest_address:#x}"))?;
         Self::open(pid, block, reply.as_str().unwrap_or_default(), bytes)
             .map_err(call("accessing device memory in QEMU's /proc/PID/mem"))
     }

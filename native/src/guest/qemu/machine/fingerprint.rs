@@ -194,6 +194,7 @@ fn released_spelling(option: String) -> String {
             "-sandbox on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny"
                 .to_owned()
         }
+        Some(("-name", _)) => format!("{option},debug-threads=on"),
         Some(("-qmp", device)) => format!("-mon {},mode=control", device.replace(':', "=")),
         _ => option,
     }
@@ -255,7 +256,10 @@ fn arguments(
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
+    use crate::guest::qemu::machine::identity::Answers;
     use crate::limits::{QEMU_ARGUMENT_MAX_BYTES, QEMU_ARGUMENTS_MAX};
 
     fn machine(folder: &Path) -> Machine {
@@ -335,6 +339,32 @@ mod tests {
         assert_eq!(with(less), "CPU features: only n1 has level=13");
         let more = |i: &mut Identity| i.devices.extend(["VGA at 03.0 (0)".to_owned()]);
         assert_eq!(with(more), "devices: only n2 has VGA at 03.0 (0)");
+    }
+
+    #[test]
+    fn different_qemu_versions_compare_the_msr_flags_that_both_know() {
+        let folder = tempfile::tempdir().expect("folder");
+        let machine = machine(folder.path());
+        let print = |major: u32, props: Value| {
+            let answers = Answers {
+                version: json!({"qemu": {"major": major, "minor": 0, "micro": 0}}),
+                expansion: json!({"model": {"props": props}}),
+                ..Answers::default()
+            };
+            let identity = Identity::read(&answers, String::new());
+            of(&machine, "vm1", Accel::Kvm, &identity).expect("fingerprint")
+        };
+        let old = print(
+            8,
+            json!({"mds-no": true, "rsba": false, "x-internal": true}),
+        );
+        let compare = |props| old.incompatibility("n1", &print(10, props), "n2");
+        let equal = json!({"mds-no": true, "rsba": false, "rfds-no": true, "x-internal": false});
+        assert_eq!(compare(equal), None);
+        assert_eq!(
+            compare(json!({"mds-no": false, "rsba": true})).expect("a difference"),
+            "CPU feature mds-no: \"present\" on n1, \"absent\" on n2; also different: CPU feature rsba"
+        );
     }
 
     #[test]

@@ -25,6 +25,19 @@ const CPU_INSTANCE_PROPERTIES: [&str; 9] = [
     "thread-id",
 ];
 
+/// The feature flags that a guest reads from an MSR, such as `IA32_ARCH_CAPABILITIES`. The flags that declare a CPU immune to a
+/// vulnerability are not listed, because they all end in `-no`. The VMX flags do not matter, because nesting is off.
+const MSR_FLAGS: [&str; 8] = [
+    "fb-clear",
+    "full-width-write",
+    "ibrs-all",
+    "rfds-clear",
+    "rsba",
+    "skip-l1dfl-vmentry",
+    "split-lock-detect",
+    "tsx-ctrl",
+];
+
 /// A QEMU and its machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Identity {
@@ -86,7 +99,7 @@ impl Identity {
             cpu_bits: bits(&answers.words),
             devices: devices(answers.tree.as_str().unwrap_or_default()),
             disk_bytes: Vec::new(),
-            extended: BTreeMap::new(),
+            extended: msr_flags(&answers.expansion["model"]["props"]),
         }
     }
 }
@@ -104,9 +117,13 @@ pub struct Answers {
     pub tree: Value,
 }
 
-/// Runs an HMP command.
-pub(crate) fn hmp(monitor: &mut Monitor, line: &'static str) -> Result<Value, QmpError> {
-    monitor.execute("human-monitor-command", &json!({ "command-line": line }))
+/// Runs an HMP command. HMP returns its own errors as text, so a refusal means that QEMU was built without HMP.
+pub(crate) fn hmp(monitor: &mut Monitor, line: &str) -> Result<Value, QmpError> {
+    let mut reply = monitor.execute("human-monitor-command", &json!({ "command-line": line }));
+    if let Err(QmpError::Refused { description, .. }) = &mut reply {
+        description.push_str("; install a QEMU that is built with the human monitor (HMP)");
+    }
+    reply
 }
 
 /// Lists the name and the maximum size of each RAM block.
@@ -157,6 +174,23 @@ fn features(properties: &Value) -> BTreeSet<String> {
                 Value::String(text) => Some(format!("{name}={text}")),
                 other => Some(format!("{name}={other}")),
             }
+        })
+        .collect()
+}
+
+/// Returns the state of each flag in an MSR, which the feature words omit. Each flag has its own key, so that different QEMU
+/// versions compare the flags that both know.
+fn msr_flags(properties: &Value) -> BTreeMap<String, String> {
+    let entries = properties.as_object().into_iter().flatten();
+    entries
+        .filter(|(name, _)| name.ends_with("-no") || MSR_FLAGS.contains(&name.as_str()))
+        .filter_map(|(name, value)| {
+            let state = if value.as_bool()? {
+                "present"
+            } else {
+                "absent"
+            };
+            Some((format!("CPU feature {name}"), state.to_owned()))
         })
         .collect()
 }
