@@ -114,7 +114,8 @@ function adviseOnState({
       reason: `${lost} has disk data but no state.json, so its data may be newer than that on ${me}`,
       next_step: chooseCopy(resource),
     };
-  if (peers.some(([, one]) => one && isNewer(one, durable, me))) return undefined;
+  // A newer node gives its own advice, but one with a replaced disk may have no instance.
+  if (!replaced_peer && peers.some(([, one]) => one && isNewer(one, durable, me))) return undefined;
   const replaced = replaced_disk === undefined ? replaced_peer : { node: me, disk: replaced_disk };
   if (replaced)
     return {

@@ -109,7 +109,7 @@ function describeJournal(evidence: ForceEvidence, absent: readonly string[]): st
 
 function localObstacle({ resource, me, local, is_inconsistent }: ForceEvidence): string | undefined {
   if (local === 'other')
-    return `the instance of ${resource} on ${me} has a guest or a replica, or has failed: see kemari status ${resource}`;
+    return `the instance of ${resource} on ${me} is starting, has a guest or a replica, or has failed: see kemari status ${resource}`;
   if (!is_inconsistent) return undefined;
   return `a disk of ${resource} on ${me} is inconsistent: use another node's copy, or restore a backup`;
 }

@@ -2,16 +2,18 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
+import { guestAddress } from '../../lab/networks.js';
 import { PROJECT } from '../../lab/project.js';
 import { WriteVerifier } from '../../lab/traffic/write-verifier.js';
 import { awaitService, createWithDisks, shell, stamps, useCluster } from '../admin/boot-steps.js';
 import { ProtectedGuest } from '../protected-guest.js';
 import { outputPattern, readSteps } from '../tutorial/transcript.js';
 
-/** The test's images are small and in another folder, and its nodes run no sshd. */
+/** The test's images are small and in another folder, the guest's address is in the XML, and the nodes run no sshd. */
 const PAGE = readFileSync(join(PROJECT, 'docs/life-cycle.md'), 'utf8')
   .replaceAll('/var/lib/libvirt/images', '/var/lib')
   .replaceAll('20G', '16M')
+  .replace('sed -e', `sed -e s/${guestAddress(1)}/${guestAddress(2)}/ -e`)
   .replace(/scp (\S+) n2:\S+/, 'cp $1 /srv/sent\nn2# cp /srv/sent $1');
 
 let guest: ProtectedGuest;

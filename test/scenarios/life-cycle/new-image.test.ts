@@ -2,6 +2,7 @@
 import { beforeAll, expect, test } from 'vitest';
 import { createCommand } from '../../lab/kemari/resource.js';
 import {
+  WAIT,
   awaitReason,
   awaitService,
   createWithDisks,
@@ -40,7 +41,7 @@ test('a VM with unchanged disks boots by itself', async () => {
 test.for([
   { image: 'new', role: 'primary', size: '16M', is_standby: false },
   { image: 'larger', role: 'secondary', size: '24M', is_standby: false },
-  { image: 'standby', role: 'secondary', size: '24M', is_standby: true },
+  { image: 'standby', role: 'primary', size: '24M', is_standby: true },
 ] as const)(
   'the image $image on the former $role waits for a choice',
   async ({ image, role, size, is_standby }) => {
@@ -50,11 +51,15 @@ test.for([
     await stamp(guest, node, image);
     if (is_standby) await shell(guest, node, `pcs node standby ${node}`);
     await createVm();
+    await guest.lab.settled(WAIT.timeout_ms);
     const advice = await awaitReason(guest, guest.other(node), `vda on ${node} was replaced or modified`);
     expect(advice.next_step).not.toContain('invalidate');
     expect(await guest.coldBoots()).toBe(boots);
 
-    if (is_standby) await shell(guest, node, `pcs node unstandby ${node} --wait`);
+    if (is_standby) {
+      await shell(guest, node, `pcs node unstandby ${node}`);
+      await guest.lab.settled(WAIT.timeout_ms);
+    }
     expect(await follow(guest, advice)).toContain(`${guest.other(node)} keeps its disks until`);
     await guest.promotedOn(node);
     await follow(guest, await awaitReason(guest, node, `${guest.other(node)} keeps its disks`));

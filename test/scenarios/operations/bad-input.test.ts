@@ -30,9 +30,12 @@ async function failureOf(resource: string, parameters: Parameters = {}): Promise
   // Wait for the other node's start attempt. Deleting the resource during it can leave an action pending for more than
   // a minute.
   await lab.settled(TIMEOUT_MS);
+  // Pacemaker stores only 128 bytes of the reason, but status must show all of it.
+  const { stdout } = await lab.exec('n2', ['kemari', 'status', resource]);
   await lab.node('n1').run(['pcs', 'resource', 'delete', resource]);
   await lab.settled(TIMEOUT_MS);
   for (const node of lab.nodes) expect(await lab.power.isOn(node)).toBe(true);
+  expect(stdout).not.toContain(' ...');
   return failure;
 }
 
