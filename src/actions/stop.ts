@@ -18,6 +18,7 @@ import { ensureSupervisor } from '../supervisor/client/await-supervisor.js';
 import { pathsIfStartable, wasStarted } from './context.js';
 import { cancelDeferredStart } from './deferred-start.js';
 import { isForced } from './force-stop.js';
+import { handBack } from './hand-back.js';
 import { nodeOf } from './node.js';
 import { planStop, shutdownTime, type StopPlan } from './plan-stop.js';
 import { shutdownMode, withShutdownMode } from './shutdown-mode.js';
@@ -75,6 +76,7 @@ async function stopGracefully(
   began: number,
 ): Promise<void> {
   await pingOrRestart(paths, env, plan.restart_ms);
+  await handBack(paths, plan.graceful_until_ms / 4);
   const left = began + plan.graceful_until_ms - monotonic();
   const shutdown_ms = isForced(env) ? 0 : shutdownTime(plan, left);
   await withShutdownMode(env, (mode) =>

@@ -2,12 +2,20 @@
 import { expect } from 'vitest';
 import { promote } from '../../src/actions/promote.js';
 import { canOutweighSoleCopy } from '../../src/pacemaker/hazards.js';
+import { keepsInstance } from '../../src/pacemaker/next-transition.js';
 import { completeSettings } from '../../src/pacemaker/production-settings.js';
 import { readResourceSettings } from '../../src/pacemaker/resource-settings.js';
 import { vmResources } from '../../src/pacemaker/resources.js';
 import { lacksReservation } from '../../src/pacemaker/sync-ports.js';
 import { missingUtilization } from '../../src/pacemaker/utilization.js';
-import { CibFile, preferenceXml, testWithPacemaker as test } from '../fixtures/cib-file.js';
+import {
+  AFTER_STORAGE,
+  CibFile,
+  STORAGE,
+  metaXml,
+  preferenceXml,
+  testWithPacemaker as test,
+} from '../fixtures/cib-file.js';
 
 async function needsTopScore(cib: CibFile): Promise<boolean> {
   const root = await cib.read();
@@ -41,6 +49,17 @@ test('a failed promote restores on-fail, so that Pacemaker keeps the instance', 
   };
   await expect(promote(env)).rejects.toThrow('start it before promoting it');
   expect(await cib.actions(failure)).not.toContain('stop n1');
+});
+
+test.for<[string, Parameters<CibFile['add']>[0], string, boolean]>([
+  ['a ban of the other node', 'constraints', preferenceXml('n1', '-INFINITY'), true],
+  ['a restart of both instances', 'constraints', AFTER_STORAGE, false],
+  ['a disabled VM', 'clone', metaXml('off', { 'target-role': 'Stopped' }), false],
+])('a stop learns whether its peer keeps running: %s', async ([, section, xml, expected]) => {
+  const cib = await CibFile.protected();
+  await cib.add('resources', STORAGE);
+  await cib.add(section, xml);
+  expect(await keepsInstance('vm1', 'n2', 30_000)).toBe(expected);
 });
 
 test.for([

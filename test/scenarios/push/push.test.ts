@@ -13,6 +13,8 @@ import { ProtectedGuest } from '../protected-guest.js';
 
 const WAIT = { timeout_ms: 120_000, interval_ms: 500 };
 const SHORT = createCommand('vm1').join(' ');
+const STORAGE = 'pcs resource create fs ocf:pacemaker:Dummy clone';
+const ORDER = 'pcs constraint order fs-clone then vm1-clone';
 const PAGE = readFileSync(new URL('../../../docs/configuration-management.md', import.meta.url), 'utf8');
 
 /** The manual's complete declaration for a tool. */
@@ -65,12 +67,21 @@ test('a push while the preferred node is stopped does not reboot the guest', asy
 
 test('the demote cancels the restart for a storage clone that starts with the push', async () => {
   const primary = await guest.primary();
-  const storage = 'pcs resource create fs ocf:pacemaker:Dummy clone';
-  const order = 'pcs constraint order fs-clone then vm1-clone';
   const connection = await startTraffic(guest);
-  await shell(`${storage} --wait; ${order}; pcs node standby ${guest.other(primary)} --wait`);
+  await shell(`${STORAGE} --wait; ${ORDER}; pcs node standby ${guest.other(primary)} --wait`);
   await waitForAddedSettings(guest.lab, primary, 'vm1');
-  expect(await push(primary, SHORT, storage, order)).toContain('interleave');
+  expect(await push(primary, SHORT, STORAGE, ORDER)).toContain('interleave');
+  expect(await guest.protected()).toBe(primary);
+  expect(await guest.coldBoots()).toBe(1);
+  await connection.answered(20);
+});
+
+test('the guest survives a restart of the storage on the secondary right after a push', async () => {
+  const primary = await guest.primary();
+  const connection = await startTraffic(guest);
+  await push(primary, SHORT, STORAGE, ORDER);
+  await shell(`crm_resource --fail --resource fs --node ${guest.other(primary)}`);
+  await guest.lab.settled(WAIT.timeout_ms);
   expect(await guest.protected()).toBe(primary);
   expect(await guest.coldBoots()).toBe(1);
   await connection.answered(20);
@@ -133,4 +144,11 @@ test.for([
   expect(await doctorOnVm()).toEqual([]);
   expect(await guest.promotions()).toBe(promotions);
   await connection.answered(20);
+});
+
+test('a disabled VM shuts down on the target of its last switchover', async () => {
+  const before = await guest.hotPromotions();
+  await shell('pcs resource disable vm1-clone --wait');
+  expect(await guest.hotPromotions()).toBe(before + 1);
+  expect(await guest.supervisorLogs()).toContain('the guest has powered itself off');
 });
