@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use kemari_engine::console::client::{self, Ending};
+use kemari_engine::guest::qemu::offline_merge;
 use kemari_engine::guest::tpm;
 use kemari_engine::guest::xen::keeper;
 use kemari_engine::{backup, disk, report, run, selftest};
@@ -79,6 +80,11 @@ enum Tool {
         /// An empty directory.
         directory: PathBuf,
     },
+    /// Merge the failover journal of a stopped VM, for `kemari merge-journal`. Exits with 1 on failure.
+    MergeJournal {
+        /// The journal.
+        path: PathBuf,
+    },
     /// Print the storage identity of an image or a device, for `kemari invalidate` and `kemari restore`.
     Identify {
         /// The image or the device.
@@ -112,6 +118,9 @@ fn run_tool(tool: Tool) -> ExitCode {
         Tool::ExportTpm { file, directory } => tpm::export(&file, &directory)
             .map(|()| ExitCode::SUCCESS)
             .map_err(|error| report::chain(&error)),
+        Tool::MergeJournal { path } => offline_merge::run(&path)
+            .map(|()| ExitCode::SUCCESS)
+            .map_err(|error| report::chain(&*error)),
         Tool::Identify { path } => disk::identity_of(&path)
             .and_then(|identity| writeln!(std::io::stdout(), "{identity}"))
             .map(|()| ExitCode::SUCCESS)

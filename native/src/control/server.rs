@@ -231,6 +231,11 @@ impl<W: AsFd> EventLoop<W> {
                 (self.callbacks.set_log_level)(level.into());
                 return client.send(&Reply::new(id, Outcome::Ok(OkBody::Empty)));
             }
+            Command::SetJournalLimit { limit_bytes } => {
+                self.shared_status.journal().raise_limit(limit_bytes);
+                return client.send(&Reply::new(id, Outcome::Ok(OkBody::Empty)));
+            }
+            Command::Demote { .. } => self.shared_status.journal().make_room(),
             Command::MergeJournal { .. } if self.shared_status.journal().start_merge() => {
                 return client.send(&Reply::new(id, Outcome::Ok(OkBody::Empty)));
             }

@@ -48,6 +48,11 @@ pub enum Command {
     },
     /// Answer `disk-unavailable` if another process has an image lock that would fail a cold start. Takes no lock.
     CheckDiskLocks {},
+    /// Raise the size limit of the failover journal in use. A lower value has no effect.
+    SetJournalLimit {
+        /// See [`JournalSettings`].
+        limit_bytes: u64,
+    },
     /// Run the guest.
     Promote {
         /// Cold start or resume from the replica.

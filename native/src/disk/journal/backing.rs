@@ -38,12 +38,11 @@ impl JournaledDisk {
         content: Content,
         through: impl FnOnce(&Store) -> io::Result<()>,
     ) -> io::Result<()> {
-        let settings = &self.journal.settings;
         let waits = |state: &State| {
             let reaches = |limit_bytes| !self.is_chip && state.log.bytes() as u64 >= limit_bytes;
             match state.phase {
-                Phase::Waiting | Phase::Opening => reaches(settings.limit_bytes),
-                Phase::Merging => state.credit < 0 || reaches(settings.max_bytes()),
+                Phase::Waiting | Phase::Opening => reaches(state.limit_bytes),
+                Phase::Merging => state.credit < 0 || reaches(state.max_bytes),
                 _ => true,
             }
         };

@@ -18,6 +18,14 @@ pub enum JournalError {
         #[source]
         source: io::Error,
     },
+    /// Another process has loaded the journal.
+    #[error(
+        "another process is merging the failover journal {path}: wait for it, or check the shared storage"
+    )]
+    Busy {
+        /// The journal.
+        path: PathBuf,
+    },
     /// The file is not a journal of this version.
     #[error(
         "the failover journal {path} is damaged or from a newer Kemari: install that version; deleting the journal instead loses its confirmed writes"
@@ -38,7 +46,7 @@ pub enum JournalError {
     },
     /// Something has changed an image since the journal was created.
     #[error(
-        "{store} was modified after the failover: if only the old primary can have written to it, run: touch {path}.apply; otherwise see \"The failover journal\" in docs/witness.md"
+        "{store} was modified after the failover: if only the old primary can have written to it, run: touch {path}.apply; otherwise see the manual on the failover journal"
     )]
     DiskModified {
         /// The backend name.

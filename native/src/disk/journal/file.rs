@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{FallocateFlags, fallocate};
+use rustix::fs::{FallocateFlags, FlockOperation, fallocate, fcntl_lock};
 use rustix::io::Errno;
 
 use super::error::JournalError;
@@ -56,6 +56,13 @@ impl JournalFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             opened => opened.map_err(|source| failure(path, source))?,
         };
+        // The merge of a stopped VM may still be ending its last batch when the VM starts.
+        match fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive) {
+            Err(Errno::AGAIN | Errno::ACCESS) => {
+                return Err(JournalError::Busy { path: path.into() });
+            }
+            locked => locked.map_err(|source| failure(path, source.into()))?,
+        }
         let mut contents = Vec::new();
         // After the crash of an engine, the last records may be only in the page cache.
         let read = (file.sync_data()).and_then(|()| file.read_to_end(&mut contents));

@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 
 use serde::{Deserialize, Serialize};
 
-use super::state::{Journal, Phase};
+use super::state::{Journal, Phase, State};
 
 /// The phase of a journal, as the status shows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,10 +52,30 @@ impl JournalHandle {
                 _ => JournalState::Merging,
             },
             bytes: state.log.bytes() as u64,
-            limit_bytes: journal.settings.limit_bytes,
+            limit_bytes: state.limit_bytes,
             pending_batches: state.log.closed.len() as u64,
             error: state.error.clone(),
         })
+    }
+
+    /// Raises the size limit. The file reserves no further space.
+    pub fn raise_limit(&self, limit_bytes: u64) {
+        self.change_limits(|state| {
+            state.limit_bytes = state.limit_bytes.max(limit_bytes);
+            state.max_bytes = state.max_bytes.max(limit_bytes.saturating_mul(2));
+        });
+    }
+
+    /// Gives the guest half of the room that is left for the merge. It can neither pause nor shut down while a write waits.
+    pub fn make_room(&self) {
+        self.change_limits(|state| state.limit_bytes = state.limit_bytes.midpoint(state.max_bytes));
+    }
+
+    fn change_limits(&self, change: impl FnOnce(&mut State)) {
+        if let Some(journal) = self.0.upgrade() {
+            change(&mut journal.lock());
+            journal.changed.notify_all();
+        }
     }
 
     /// Starts the merge. No other host may write to the shared disks any more. Returns false unless the journal was waiting.

@@ -50,7 +50,7 @@ pub fn merge(journal: &Journal, open: impl Fn() -> Result<Vec<Store>, JournalErr
         return None;
     }
     // A journal that returned after a crash would overwrite the writes that follow.
-    journal.retry(|| file::delete(&journal.settings.path))?;
+    journal.retry(|| file::delete(&journal.path))?;
     journal.advance(Phase::Merged);
     Some(())
 }

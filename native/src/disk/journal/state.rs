@@ -48,6 +48,10 @@ pub(super) enum Phase {
 pub(super) struct State {
     pub phase: Phase,
     pub log: Log,
+    /// From this size on, the guest's writes wait for the merge to begin.
+    pub limit_bytes: u64,
+    /// From this size on, they wait for it to end.
+    pub max_bytes: u64,
     /// The records that the file has not received.
     unsynced: Vec<Record>,
     /// During the merge, the guest may add one batch for every two merged ones. The merge therefore catches up.
@@ -65,7 +69,7 @@ impl State {
 /// A failover journal and the shared disks below it.
 #[derive(Debug)]
 pub struct Journal {
-    pub(super) settings: JournalSettings,
+    pub(super) path: PathBuf,
     /// Read-only until the merge begins.
     pub(super) stores: RwLock<Vec<Store>>,
     /// See `unsettled.rs`.
@@ -129,7 +133,6 @@ impl Journal {
     fn new(settings: JournalSettings, stores: Vec<Store>, file: JournalFile, log: Log) -> Self {
         let written = stores.iter().zip(&log.overlay);
         Self {
-            settings,
             unsettled: written
                 .map(|(store, written)| unsettled::beside(store, written))
                 .collect(),
@@ -138,11 +141,14 @@ impl Journal {
             state: Mutex::new(State {
                 phase: Phase::Waiting,
                 log,
+                limit_bytes: settings.limit_bytes,
+                max_bytes: settings.max_bytes(),
                 unsynced: Vec::new(),
                 credit: 0,
                 error: None,
             }),
             changed: Condvar::new(),
+            path: settings.path,
         }
     }
 
@@ -219,6 +225,6 @@ impl Journal {
 
     /// Deletes the journal of a guest that has not resumed. A later journal replaces a file that remains.
     pub fn abandon(&self) {
-        let _ = file::delete(&self.settings.path);
+        let _ = file::delete(&self.path);
     }
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::file::JournalFile;
 use super::record::aligned;
-use super::{JournalError, JournalSettings};
+use super::{JournalError, JournalHandle, JournalSettings};
 use crate::disk::frontend::server::Medium;
 use crate::disk::{Buffer, Content, Disks, Location, Storage, Store, Writes};
 use crate::wake::Wake;
@@ -133,6 +133,30 @@ fn a_full_journal_delays_writes_until_the_merge() {
         site.merge(&disks).expect("merge");
     });
     assert_eq!(site.image()[..2], [1, 2]);
+}
+
+#[test]
+fn a_raised_limit_and_a_demote_release_a_write_that_waits() {
+    let raise = |journal: &JournalHandle| journal.raise_limit(1 << 20);
+    for release in [raise, JournalHandle::make_room] {
+        let site = Site::new();
+        let disks = site.resume(at(32));
+        let journal = disks
+            .recover_journal(&site.path("journal"))
+            .expect("a handle");
+        while journal
+            .status()
+            .is_some_and(|now| now.bytes < now.limit_bytes)
+        {
+            commit(&disks, 1, 2);
+        }
+        thread::scope(|scope| {
+            scope.spawn(|| commit(&disks, 1, 3));
+            eventually(|| disks.are_busy());
+            release(&journal);
+        });
+        assert_eq!((seen(&disks)[1], site.image()[1]), (3, 0));
+    }
 }
 
 #[test]

@@ -8,6 +8,7 @@ pub(super) mod launch;
 pub mod machine;
 pub mod monitor;
 pub(super) mod net_sockets;
+pub mod offline_merge;
 pub(super) mod output;
 mod process;
 pub mod qmp;

@@ -75,13 +75,7 @@ impl<P: Ports> Primary<P> {
             Command::Promote {
                 mode, generation, ..
             } => self.unpark(engine, mode, generation, reply)?,
-            Command::RestartStatistics {} => {
-                // Also refresh the published counters.
-                engine.statistics.restart();
-                engine.publish_statistics();
-                self.publish_status(engine);
-                reply.ok(OkBody::Empty);
-            }
+            Command::RestartStatistics {} => self.restart_statistics(engine, reply),
             Command::Configure { tuning } => {
                 let configured = engine.configure(&tuning);
                 self.guest.policy.retune(engine.tuning);
@@ -129,7 +123,10 @@ impl<P: Ports> Primary<P> {
             Command::ChangeMedium { name, path, force } => {
                 self.change_drive(engine, (&name, DriveAction::for_medium(path), force), reply);
             }
-            Command::Status {} | Command::Subscribe {} | Command::LogLevel { .. } => {
+            Command::Status {}
+            | Command::Subscribe {}
+            | Command::LogLevel { .. }
+            | Command::SetJournalLimit { .. } => {
                 unreachable!("the control thread answers it");
             }
             Command::CheckGuest {} => self.guest.check(reply)?,
@@ -158,6 +155,14 @@ impl<P: Ports> Primary<P> {
             self.publish_status(engine);
         }
         Ok(())
+    }
+
+    fn restart_statistics(&self, engine: &mut Engine<P>, reply: ReplyHandle) {
+        // Also refresh the published counters.
+        engine.statistics.restart();
+        engine.publish_statistics();
+        self.publish_status(engine);
+        reply.ok(OkBody::Empty);
     }
 
     fn resize_disk(&mut self, engine: &Engine<P>, name: &str, bytes: u64, reply: ReplyHandle) {

@@ -89,7 +89,10 @@ impl<P: Ports> Secondary<P> {
                 self.ingress_buffer.set_silence(engine.spec.silence());
             }
             Command::SetLink { link } => engine.set_link(link, reply),
-            Command::Status {} | Command::Subscribe {} | Command::LogLevel { .. } => {
+            Command::Status {}
+            | Command::Subscribe {}
+            | Command::LogLevel { .. }
+            | Command::SetJournalLimit { .. } => {
                 unreachable!("the control thread answers it");
             }
             Command::Stop {} => {
