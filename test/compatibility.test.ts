@@ -171,6 +171,8 @@ test('the node attributes and the fencing constraint keep their names', () => {
     forced_boot: 'kemari-forced-vm1',
     generation: 'kemari-generation-vm1',
     inconsistency: 'kemari-inconsistent-vm1',
+    journal: 'kemari-journal-vm1',
+    old_primary: 'kemari-old-primary-vm1',
     network: 'kemari-network-vm1',
     outdated: 'kemari-outdated-vm1',
     protection: 'kemari-protection-vm1',

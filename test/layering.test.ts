@@ -176,6 +176,7 @@ test('only the listed modules spawn processes', async () => {
     'config/ceph-capability.ts',
     'disks/copy-process.ts',
     'disks/digest-source.ts',
+    'disks/merge-process.ts',
     'disks/write-image.ts',
     'engine/child.ts',
     'engine/identify.ts',

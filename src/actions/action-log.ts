@@ -28,6 +28,13 @@ export function logNotices(
   });
 }
 
+/** Logs a warning of a background process. */
+export function logWarning(paths: ResourcePaths, message: string): void {
+  withLog(paths, 'warn', (log) => {
+    log.warn(message);
+  });
+}
+
 /** Logs the error of a start that Pacemaker no longer waits for. */
 export function logFailedStart(paths: ResourcePaths, error: unknown): void {
   withLog(paths, 'error', (log) => {

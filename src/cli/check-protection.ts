@@ -7,11 +7,14 @@ import { printable } from '../common/printable.js';
 import { writeAll } from '../common/write-all.js';
 import { readOverview, type Overview, type VmOverview } from '../monitoring/overview.js';
 
-/** Lists what keeps the check from passing. A disabled VM counts only if the operator has named it. Pure. */
+/** Lists what keeps the check from passing. A disabled VM counts only if the operator has named it, or if its disks are incomplete. Pure. */
 export function obstacles({ cluster, vms }: Overview, isNamed: boolean): string[] {
   if (typeof cluster === 'string' && vms.length === 0) return [`failed to query Pacemaker: ${cluster}`];
   return vms
-    .filter(({ protection: { state } }) => state !== 'protected' && (isNamed || state !== 'stopped'))
+    .filter(
+      ({ protection: { state, incomplete_disks = false } }) =>
+        state !== 'protected' && (isNamed || incomplete_disks || state !== 'stopped'),
+    )
     .map(({ resource, protection: { state, reason } }) => `${resource}: ${state}: ${reason ?? ''}`);
 }
 

@@ -204,6 +204,12 @@ export const limits = {
   announce_ms: 2_000,
   /** The pause between two queries for that fencing, while the guest writes to a failover journal. */
   journal_poll_ms: 500,
+  /** The same pause for a journal that has outlived its guest. */
+  journal_recovery_poll_ms: 1_000,
+  /** The pause after a refused merge. Each attempt reads the whole journal. */
+  journal_retry_ms: 10_000,
+  /** `kemari merge-journal` ends after this time without the cluster or the resource. A restore waits as long for a merge to stop. */
+  journal_forget_ms: 60_000,
   /** Age at which a network fault moves the guest. It exceeds the time that the other node needs to publish the same fault. */
   network_grace_ms: 1_500,
   /** The least time that a link must stay up after a fault. With STP's default timers, a switch port forwards after 30 s. */

@@ -47,6 +47,15 @@ export const NODE_ATTRIBUTES = {
     lifetime: 'node',
     is_restored: true,
   },
+  /** Exists while the node has a failover journal. See `state/journal-attributes.ts`, also for the next one. */
+  journal: { name: 'kemari-journal-RESOURCE', write: 'private', lifetime: 'node', is_restored: true },
+  /** It must not outlast the node's membership. */
+  old_primary: {
+    name: 'kemari-old-primary-RESOURCE',
+    write: 'private',
+    lifetime: 'node',
+    is_restored: false,
+  },
   /** A replaced disk of an empty instance. */
   replaced: { name: 'kemari-replaced-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
   /** The state of each guest interface. */

@@ -28,6 +28,8 @@ export interface ResourcePaths {
   readonly state: string;
   /** The failover journal. The engine writes this file. It counts only while state.json refers to it. */
   readonly journal: string;
+  /** The PID file of `kemari merge-journal`. */
+  readonly journal_process: string;
   /** The media that `kemari media` has changed. The engine writes this file. */
   readonly media_record: string;
   readonly log_dir: string;
@@ -80,6 +82,7 @@ export function pathsOf(resource: string, env: Environment): ResourcePaths {
     state_dir: stateDir,
     state: `${stateDir}/state.json`,
     journal: `${stateDir}/failover.journal`,
+    journal_process: `${runRoot(env)}/.${resource}.merging`,
     media_record: `${stateDir}/media.json`,
     log_dir: logDir,
     log: `${logDir}/${resource}.log`,

@@ -22,7 +22,7 @@ export function whyNotNewest(evidence: ExportEvidence): string | undefined {
   if (evidence.is_inconsistent)
     return `a resync or a restore of ${resource} has not finished on ${me}: complete it, or run this on the other node`;
   if (durable?.journal !== undefined)
-    return `the shared disks of ${resource} lack the writes in a failover journal: start the resource, and stop it again`;
+    return `the shared disks of ${resource} lack the writes in a failover journal: wait for its merge, and see kemari status ${resource}`;
   if (!evidence.is_replicated) return undefined;
   const [newer] = [...peers].find(([, peer]) => (peer?.generation ?? 0) > (durable?.generation ?? 0)) ?? [];
   const last = newer ?? durable?.owner ?? me;

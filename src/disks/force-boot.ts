@@ -18,6 +18,7 @@ import { isRestoreIncomplete } from '../state/restore-marker.js';
 import { candidateAttribute } from '../supervisor/boot/attributes.js';
 import { decideForceBoot, type ForceEvidence } from '../supervisor/boot/decide-force-boot.js';
 import { askSupervisor, supervisorStatus } from '../supervisor/client/client.js';
+import { journalAttribute } from '../supervisor/journal/attributes.js';
 import type { ConfiguredVm } from './configured-vm.js';
 import { inconsistentNodes, isActiveHere, peerStates, publishState } from './node-states.js';
 
@@ -66,7 +67,9 @@ async function collectEvidence(vm: ConfiguredVm): Promise<ForceEvidence> {
   const stored = await new DurableStore(paths).load();
   const peer_disks = await peerStates(vm);
   const has_shared = replicated.size < writable.length;
-  const hasJournal = stored?.journal !== undefined || (has_shared && values.failover_journal_mib > 0);
+  const hasJournal =
+    stored?.journal !== undefined ||
+    (has_shared && (values.failover_journal_mib > 0 || (await journalAttribute.query(resource)).size > 0));
   return {
     resource,
     me,

@@ -46,7 +46,7 @@ export async function invalidate(vm: ConfiguredVm, force: boolean): Promise<Inva
   if ((await new DurableStore(paths).load().catch(() => undefined))?.journal !== undefined)
     throw new AgentError(
       'refused',
-      `${node} has a failover journal with writes for the shared disks: boot ${resource} here first, or delete ${paths.journal} to lose them`,
+      `${node} has a failover journal with writes for the shared disks: wait for its merge, and see kemari status ${resource}`,
     );
   const evidence = await gatherEvidence(vm, disks, force);
   const [primary] = [...evidence.peers].find(([, state]) => state?.role === 'primary') ?? [];

@@ -24,6 +24,7 @@ import { engineOf, type ConfiguredVm, type NamedDisk } from './configured-vm.js'
 import { decideRestore, whyBackupDiffers } from './decide-restore.js';
 import { requireOwnDisks } from '../ownership/find-owner.js';
 import { DOMAIN_FILE, type Manifest } from './manifest.js';
+import { awaitMergesEnded } from './merge-journal.js';
 import { isActiveHere, peerStates, publishState } from './node-states.js';
 import type { Reporter } from './reporter.js';
 import { StoredBackup } from './stored-backup.js';
@@ -112,6 +113,7 @@ async function writeDisks(
   }
   try {
     await claim.begin();
+    await awaitMergesEnded(paths.resource);
     const targets = [];
     for (const disk of disks) {
       const image = backup.image(disk.name);

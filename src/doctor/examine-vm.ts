@@ -98,9 +98,9 @@ function examineReload({ nodes_without_reload: nodes }: VmSettings): Problem[] {
   ];
 }
 
-/** A running initial sync ends by itself. A disabled VM is as the operator wants it. */
+/** A running initial sync ends by itself. A disabled VM is as the operator wants it, unless its disks are incomplete. */
 function protectionFindings(now: Verdict | undefined): Problem[] {
-  if (!now || now.state === 'protected' || now.state === 'stopped') return [];
+  if (!now || now.state === 'protected' || (now.state === 'stopped' && !now.incomplete_disks)) return [];
   return [
     {
       verdict: now.state === 'syncing' ? 'weak' : 'bad',

@@ -116,6 +116,11 @@ export class EngineClient {
     }
   }
 
+  /** Raises the size limit of the failover journal in use. */
+  async setJournalLimit(limit_bytes: number): Promise<void> {
+    await this.#ask({ command: 'set-journal-limit', limit_bytes }, emptyReply, limits.engine_command_ms);
+  }
+
   /** Starts the merge of the failover journal. An engine without a guest refuses until the merge has ended. */
   async mergeJournal(path: string): Promise<void> {
     await this.#ask({ command: 'merge-journal', path }, emptyReply, limits.engine_command_ms);
@@ -133,9 +138,13 @@ export class EngineClient {
   }
 
   /** @param swapGeneration for a role reversal, the generation that the new primary starts */
-  async demote(timeoutMs: number, swapGeneration?: number): Promise<DemoteOutcome> {
+  async demote(
+    timeoutMs: number,
+    swapGeneration?: number,
+    replicaWaitMs = timeoutMs,
+  ): Promise<DemoteOutcome> {
     const swap = swapGeneration === undefined ? {} : { swap_generation: swapGeneration };
-    const command = { command: 'demote', timeout_ms: Math.floor(timeoutMs), ...swap } as const;
+    const command = { command: 'demote', timeout_ms: Math.floor(replicaWaitMs), ...swap } as const;
     // The engine enforces the timeout itself. The longer timeout here covers a hung engine.
     return (await this.#ask(command, demoteReply, timeoutMs + limits.action_margin_ms / 2)).demoted;
   }

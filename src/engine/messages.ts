@@ -272,6 +272,7 @@ export const engineRequest = v.variant('command', [
     connections: v.optional(count),
     journal: v.optional(journalSettings),
   }),
+  v.strictObject({ ...command('set-journal-limit'), limit_bytes: count }),
   v.strictObject({ ...command('merge-journal'), path: v.string() }),
   v.strictObject({
     ...command('promote'),

@@ -45,6 +45,8 @@ export interface Verdict {
   readonly since_ms: number | null;
   readonly reason: string | null;
   readonly next_step: string | null;
+  /** Present if the shared disks lack the writes of a failover journal, or may lack them. */
+  readonly incomplete_disks?: true;
   /** Absent without the parameter `witness`. */
   readonly witness?: WitnessStatus;
 }

@@ -12,6 +12,7 @@ import { guestStateOf } from '../supervisor/model/status-attribute.js';
 import { parseCondition, type DatedCondition } from '../supervisor/model/condition.js';
 import { withBootAdvice } from './boot-advice.js';
 import { assess, type InstanceReport, type Verdict, type VmEvidence } from './assess.js';
+import { withJournal } from './journal.js';
 import { localResources, readLocalInstance, type LocalInstance } from './local-instance.js';
 import { withNewestNode } from './newest-node.js';
 import { remedyFor } from './remedies.js';
@@ -83,7 +84,8 @@ export async function readOverview(
       condition: conditions.get(node),
     }));
     const evidence = evidenceOf(resource, await cluster, instance.report, published);
-    const protection = await withNewestNode(evidence, await withBootAdvice(evidence, protectionOf(evidence)));
+    const advised = await withNewestNode(evidence, await withBootAdvice(evidence, protectionOf(evidence)));
+    const protection = await withJournal(evidence, advised, env, configuration);
     const witness = await readWitness(resource, protection, instance.details, configuration);
     return {
       resource,

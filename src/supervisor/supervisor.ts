@@ -18,6 +18,7 @@ import { decideMonitor, RECOVERABLE_REASONS, type MonitorVerdict } from './healt
 import { ConditionReporter } from './instance/condition-reporter.js';
 import { HazardReporter } from './instance/hazard-reporter.js';
 import { ResourceState } from './instance/resource-state.js';
+import { JournalRecovery } from './journal/journal-recovery.js';
 import { runLoop } from './loop.js';
 import { PeerAvoider } from './operations/avoid-peer.js';
 import { Demoter } from './operations/demote.js';
@@ -69,6 +70,7 @@ export class Supervisor {
       if (engine.state === 'empty') void this.#settings.checkDomain();
       witness.poke();
     });
+    const recovery = new JournalRecovery(parts, state.bootWatch.gate.claimant);
     runLoop(parts, {
       tick: () => store.emit('tick'),
       grant: () => coordinator.continueEarly(),
@@ -77,6 +79,7 @@ export class Supervisor {
       boot: () => state.bootWatch.gate.check(() => coordinator.whyNoColdStart()),
       announce: () => witness.announce(),
       journal: () => coordinator.mergeJournal(),
+      journal_recovery: () => recovery.step(state.local.session),
       report: () => state.cleanup.report(state.local),
       arming: () => witness.armer.step(),
       network: () => state.network.query(),

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { requireJournalStaysUsable } from '../../src/config/journal-obstacle.js';
 import type { Evidence } from '../../src/fencing/evidence.js';
 import { judgeJournal, mayMergeJournal } from '../../src/fencing/journal-rules.js';
-import { decideColdEligibility } from '../../src/fencing/promotion/cold-start.js';
+import { decideEligibility } from '../../src/fencing/promotion/decide-promotion.js';
 import { decideForceBoot, type ForceEvidence } from '../../src/supervisor/boot/decide-force-boot.js';
 import { nodeState, persistentState } from '../fixtures/evidence.js';
 import { cluster, constraintOf, emptyPeer, engine, fenced, frozen, stopped, unclear } from './evidence.js';
@@ -31,17 +31,17 @@ test.each<[string, Partial<Evidence>, boolean]>([
 });
 
 test.each([
-  [['5:n2:protected:secondary'], 'current', 'cold'],
-  [['5:n2:protected:stopped', '0:-:none:stopped'], 'current', 'cold'],
-  [['-'], 'unproven', 'refuse'],
-  [['5:n2:protected:secondary', '-'], 'unproven', 'refuse'],
-  [['0:-:none:secondary'], 'unproven', 'refuse'],
-  [['6:n2:solo:secondary'], 'superseded', 'cold'],
-])('after a crash, the peers %j make the journal %s', (states, verdict, kind) => {
+  [['5:n2:protected:secondary'], 'current'],
+  [['5:n2:protected:stopped', '0:-:none:stopped'], 'current'],
+  [['-'], 'unproven'],
+  [['5:n2:protected:secondary', '-'], 'unproven'],
+  [['0:-:none:secondary'], 'unproven'],
+  [['6:n2:solo:secondary'], 'superseded'],
+])('after a crash, the peers %j make the journal %s, and the boot waits', (states, verdict) => {
   const peer_disks = peers(...states);
   expect(judgeJournal(5, peer_disks)).toBe(verdict);
   const evidence = { me: 'n1', engine: { role: 'secondary', state: 'empty' }, peer_disks } as const;
-  expect(decideColdEligibility({ ...evidence, durable: SURVIVOR }, 'vm1').kind).toBe(kind);
+  expect(decideEligibility({ ...evidence, durable: SURVIVOR }, 'vm1').kind).toBe('refuse');
 });
 
 describe('force-boot', () => {
@@ -57,7 +57,11 @@ describe('force-boot', () => {
   test.each<[string, Partial<ForceEvidence>, boolean]>([
     ['loses the confirmed writes in the failover journal there', oldPrimary, false],
     ['delete /state/failover.journal first', {}, false],
-    ['The boot merges', { cluster: cluster({ constraint: constraintOf('n2', 6) }, fenced) }, false],
+    [
+      'n1 merges the failover journal',
+      { cluster: cluster({ constraint: constraintOf('n2', 6) }, fenced) },
+      false,
+    ],
     [
       'loses the writes in the failover journal on n1',
       { cluster: cluster({ constraint: constraintOf('n2', 7) }, fenced) },

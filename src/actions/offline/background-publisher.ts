@@ -1,7 +1,7 @@
 import { monotonic } from '../../common/clock.js';
 import { limits } from '../../common/limits.js';
 import { runRoot, type Environment, type ResourcePaths } from '../../common/paths.js';
-import { awaitExit } from '../../common/process-identity.js';
+import { awaitExit, killAndWait } from '../../common/process-identity.js';
 import { actionBudget } from '../../pacemaker/environment.js';
 import { spawnBackground } from '../background-process.js';
 import { findBackground } from '../background-record.js';
@@ -37,4 +37,6 @@ export async function publishStateCommand(env: Environment): Promise<number> {
 /** Waits for the publisher of a preceding probe, which could overwrite the attributes that `start` sets. */
 export async function awaitPublisher(paths: ResourcePaths, env: Environment): Promise<void> {
   await awaitExit(await findBackground(recordOf(paths, env)), limits.publisher_ms);
+  // The supervisor takes over the failover journal and its attribute.
+  await killAndWait(await findBackground(paths.journal_process), limits.kill_min_ms);
 }

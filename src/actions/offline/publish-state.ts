@@ -34,6 +34,7 @@ import { isForced, readForcedBoot } from '../../state/forced-boot.js';
 import { findOrphans } from '../orphans.js';
 import { wasStarted } from '../context.js';
 import { nodeOf } from '../node.js';
+import { ensureJournalProcess } from './journal-process.js';
 import { publishDisks } from './publish-disks.js';
 import { readState } from './state-process.js';
 import { nodesOf } from '../../config/sync-addresses.js';
@@ -75,6 +76,8 @@ async function publish(
   if (when === 'probe') await publishStoredClaim(paths, node);
   // If the configuration or the disks are unavailable, assume that disk replicas hold data.
   const known = durable ?? initialState('', await copiesHere(env).catch(() => 'written' as const));
+  // The node state matters more, and the next probe tries again.
+  await ensureJournalProcess(paths, env, node, known).catch(() => undefined);
   // After a guest has run, a stop must not touch its storage, which may hang.
   const stores = when === 'probe' || isNew(known) ? await storesHere(env).catch(() => ({})) : {};
   // A peer takes a node state without a candidate as a node without data.

@@ -67,6 +67,12 @@ export const internalCommands: readonly Command[] = [
     run: async (env) => (await import('../../actions/offline/publish-disks.js')).compareDisksCommand(env),
   },
   {
+    name: 'merge-journal',
+    summary: 'Merge the failover journal of a stopped resource',
+    kind: 'internal',
+    run: async (env) => (await import('../../disks/merge-journal.js')).mergeJournalCommand(env),
+  },
+  {
     name: 'finish-start',
     summary: 'Start an instance after the failover that deferred its start',
     kind: 'internal',

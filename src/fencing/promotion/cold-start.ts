@@ -1,4 +1,3 @@
-import { judgeJournal } from '../journal-rules.js';
 import { arePeersAccountedFor, isNewer, mayHaveLostState, stoppedOwner } from './compare-states.js';
 import type { NodeEvidence } from './evidence.js';
 import { storeRefusal } from './device-stores.js';
@@ -69,8 +68,6 @@ function whyDataMayBeLost(evidence: NodeEvidence, resource: string): string | un
       durable.sync === 'none' ? 'start it there first' : 'save both copies, then run kemari force-boot there';
     return `the local disks are blank, and ${others.join(' and ')} may have the guest's data: ${remedy}`;
   }
-  if (durable.journal !== undefined && judgeJournal(durable.journal, peer_disks) === 'unproven')
-    return `another node may have written to the disks after the failover journal on ${me}: start all nodes, or use kemari force-boot`;
   if (boot?.replaced_disk !== undefined)
     return `${boot.replaced_disk} on ${me} was replaced or modified outside Kemari: see kemari status ${resource}`;
   if (boot?.replaced_peer)

@@ -35,7 +35,11 @@ export function decideEligibility(evidence: NodeEvidence, resource: string): Eli
       };
     }
     case 'empty':
-      return decideColdEligibility(evidence, resource);
+      if (evidence.durable.journal === undefined) return decideColdEligibility(evidence, resource);
+      return {
+        kind: 'refuse',
+        reason: `${me} has not merged its failover journal yet: see kemari status ${resource}`,
+      };
   }
 }
 

@@ -14,7 +14,7 @@ import { readSpec } from '../../state/launch.js';
 import type { SupervisorParts } from '../cluster/parts.js';
 import type { Advice } from './attributes.js';
 import { DiskClaimant } from './disk-claimant.js';
-import { journalFiles, leaveFailure, nextFailure, takeFailure, type FailedBoot } from './failed-boot.js';
+import { leaveFailure, nextFailure, takeFailure, type FailedBoot } from './failed-boot.js';
 
 /** Returns why the cluster state forbids a cold boot on this node. */
 type ClusterCheck = () => Promise<string | undefined>;
@@ -95,7 +95,7 @@ export class BootGate {
   }
 
   async #findObstacle(whyForbidden: ClusterCheck | undefined): Promise<Advice | undefined> {
-    const [{ launch, paths }, failure] = [this.#parts, this.#failure];
+    const [{ launch }, failure] = [this.#parts, this.#failure];
     const conflict = await this.claimant.findConflict();
     this.#ownsDisks = !conflict;
     if (conflict) {
@@ -111,10 +111,7 @@ export class BootGate {
       return this.#adviseWait(reason);
     }
     if (!failure) return undefined;
-    const files = await journalFiles(paths);
-    failure.journal_files ??= files;
-    const isDue = monotonic() >= failure.retry_at || files !== failure.journal_files;
-    return isDue ? undefined : this.#adviseRetry(failure.reason);
+    return monotonic() >= failure.retry_at ? undefined : this.#adviseRetry(failure.reason);
   }
 
   async #lockedDisk(): Promise<string | undefined> {

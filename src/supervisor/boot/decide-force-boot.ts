@@ -103,7 +103,7 @@ function describeJournal(evidence: ForceEvidence, absent: readonly string[]): st
   return [
     durable.journal === undefined
       ? `If ${nodes} failed during a failover, the guest loses the confirmed writes in the failover journal there.`
-      : `The boot merges the failover journal on ${me}. That corrupts the disks if the guest has run on ${nodes} since: in that case, delete ${journal_path} first.`,
+      : `${me} merges the failover journal, so the guest loses no write. That corrupts the disks if the guest has run on ${nodes} since: only in that case, delete ${journal_path} first.`,
   ];
 }
 

@@ -1,6 +1,6 @@
 // A cold boot that has failed for a reason that no check can see. Only another attempt shows whether it has gone.
-import { readdir, rm, writeFile } from 'node:fs/promises';
-import { basename, dirname } from 'node:path';
+import { rm, writeFile } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import * as v from 'valibot';
 import { limits } from '../../common/limits.js';
 import type { ResourcePaths } from '../../common/paths.js';
@@ -12,8 +12,6 @@ const failedBoot = v.object({
   count: v.number(),
   /** The monotonic time of the next attempt. */
   retry_at: v.number(),
-  /** See {@link journalFiles}. Absent until the first check. */
-  journal_files: v.optional(v.string()),
 });
 export type FailedBoot = v.InferOutput<typeof failedBoot>;
 
@@ -22,15 +20,6 @@ export function nextFailure(last: FailedBoot | undefined, reason: string, now: n
   const count = (last?.count ?? 0) + 1;
   const delay_ms = Math.min(limits.boot_retry_ms * 4 ** (count - 1), limits.boot_retry_max_ms);
   return { reason, count, retry_at: now + delay_ms };
-}
-
-/** Changes when a failover journal is merged or deleted, and when the operator permits its merge. */
-export async function journalFiles({ state_dir, journal }: ResourcePaths): Promise<string> {
-  const names = await readdir(state_dir).catch(() => []);
-  return names
-    .filter((name) => name.startsWith(basename(journal)))
-    .sort()
-    .join();
 }
 
 const recordOf = ({ run_dir, resource }: ResourcePaths): string =>

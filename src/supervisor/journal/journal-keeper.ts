@@ -6,13 +6,10 @@ import { limits } from '../../common/limits.js';
 import { journalObstacle, sharedDiskWait } from '../../config/journal-obstacle.js';
 import { EngineRefusal } from '../../engine/client.js';
 import type { EngineStatus, JournalSettings } from '../../engine/messages.js';
-import { judgeJournal } from '../../fencing/journal-rules.js';
-import type { NodeStates } from '../../state/attribute.js';
 import { readSpec } from '../../state/launch.js';
 import type { SupervisorParts } from '../cluster/parts.js';
-import type { EngineSession } from '../process/engine-session.js';
 
-/** Decides whether a promotion can use a failover journal, and recovers one that a crash has left. */
+/** Decides whether a promotion can use a failover journal. */
 export class JournalKeeper {
   readonly #parts: SupervisorParts;
   #limit_bytes = 0;
@@ -85,17 +82,5 @@ export class JournalKeeper {
         cause: error,
       });
     }
-  }
-
-  /**
-   * Merges or discards a journal before a cold boot. No other node may run the guest.
-   * @throws AgentError unavailable: the merge is still running; refused: the journal does not fit the disks
-   */
-  async recover(session: EngineSession, peers: NodeStates): Promise<void> {
-    const { paths, stateStore } = this.#parts;
-    const { journal } = stateStore.known();
-    if (journal === undefined) return;
-    if (judgeJournal(journal, peers) === 'superseded') await stateStore.discardJournal();
-    else await session.mergeJournal(paths.journal);
   }
 }

@@ -25,6 +25,7 @@ export function desiredAttributes(model: Model, score: string | null, now: numbe
     cause: isActive(model) ? model.cause : model.cause && null,
     hazards: isActive(model) ? model.hazards : model.hazards && null,
     protection: isHeld ? undefined : protection,
+    ...journalAttributes(model),
     silent_link: witness === undefined ? undefined : silentLink(model),
     ...{ last_failure, replaced, witness, advice, candidate, forced_boot, settings, disk_claim },
   };
@@ -51,6 +52,14 @@ export function desiredAttributes(model: Model, score: string | null, now: numbe
       status: statusAttributeValue({ phase, engine, sync: durable.sync, readiness, frozen_since }),
     }),
     ...reports,
+  };
+}
+
+function journalAttributes({ observation, journal, old_primary }: Model): AttributeValues {
+  const isGone = observation !== undefined && observation.durable.journal === undefined;
+  return {
+    journal: isGone ? null : journal && JSON.stringify(journal),
+    old_primary: old_primary && JSON.stringify(old_primary),
   };
 }
 

@@ -4,6 +4,7 @@ import type { AgentError } from '../../common/error.js';
 import type { EngineState, EngineStatus } from '../../engine/messages.js';
 import type { ScoreEvidence } from '../../fencing/promotion/score.js';
 import type { FencingConstraint } from '../../pacemaker/fencing-constraint.js';
+import type { JournalReport, OldPrimary } from '../../state/journal-attributes.js';
 import type { DatedCondition } from './condition.js';
 import type { TopScoreNeed } from './score-attribute.js';
 import type { Phase, StatusEvidence } from './status-attribute.js';
@@ -57,6 +58,9 @@ export interface Model {
   readonly disk_claim?: string;
   readonly forced_boot?: string;
   readonly settings?: string;
+  /** It counts only while state.json refers to a journal. */
+  readonly journal?: JournalReport;
+  readonly old_primary?: OldPrimary;
 
   // Reasons to query the cluster.
   /** `waiting`: the last fencing step must be repeated. */

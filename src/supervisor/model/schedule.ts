@@ -46,6 +46,10 @@ export const SCHEDULE = {
     const isWaiting = model.phase !== 'lost' && journal?.state === 'waiting' && state !== 'in-sync';
     return isWaiting ? last.ended_at + limits.journal_poll_ms : Infinity;
   },
+  journal_recovery({ phase, observation }, last) {
+    const hasJournal = phase !== 'lost' && observation?.durable.journal !== undefined;
+    return hasJournal ? last.ended_at + limits.journal_recovery_poll_ms : Infinity;
+  },
   report: ({ report_at }, last) => Math.max(report_at ?? Infinity, last.ended_at + limits.report_poll_ms),
   arming({ arming_at }, last, now) {
     if (arming_at === undefined) return Infinity;

@@ -4,6 +4,7 @@ import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { forgetDegraded } from '../../pacemaker/degraded-monitors.js';
+import { parseNodeState } from '../../state/attribute.js';
 import { chooseSwapGeneration } from './swap-generation.js';
 import { awaitTarget } from './await-target.js';
 import type { ShutdownPlan } from '../health/stop-unhealthy-guest.js';
@@ -169,7 +170,19 @@ export class Demoter {
         awaitTarget(session, this.#coordinator, monotonic() + (until.end - monotonic()) / 2),
       ]);
     }
-    await this.#handOver(session, until, swapGeneration);
+    const mayGetReplica = !engine.journal || (await this.#mayGetReplicaAfterMerge(session));
+    await this.#handOver(session, until, swapGeneration, mayGetReplica);
+  }
+
+  /** Pacemaker starts no other transition during a demote, so it neither retries a fencing nor starts an instance. */
+  async #mayGetReplicaAfterMerge(session: EngineSession): Promise<boolean> {
+    const { launch, cluster } = this.#parts;
+    const states = await cluster.attribute('node_state');
+    const hasInstance = (peer: string) => parseNodeState(states.get(peer))?.role === 'secondary';
+    if (states.has(launch.node) && !launch.peers.some(hasInstance)) return false;
+    // The fencing may have ended since the last poll.
+    await this.#coordinator.mergeJournal();
+    return (await session.status()).journal?.state !== 'waiting';
   }
 
   /**
@@ -180,9 +193,11 @@ export class Demoter {
     session: EngineSession,
     until: Demotion,
     swapGeneration: number | undefined,
+    mayGetReplica: boolean,
   ): Promise<void> {
     const { stateStore, log } = this.#parts;
-    const outcome = await session.demote(Math.max(until.end - monotonic(), 1), swapGeneration);
+    const leftMs = Math.max(until.end - monotonic(), 1);
+    const outcome = await session.demote(leftMs, swapGeneration, mayGetReplica ? leftMs : 1);
     log.info({ outcome }, 'demoted');
     // Drain concurrent fencing steps, so that the demote writes state.json last.
     until.leave();

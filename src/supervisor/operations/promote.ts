@@ -185,7 +185,6 @@ export class Promoter {
     const timeoutMs = Math.max(deadline - monotonic(), 1);
     if (mode === 'hot') await this.#resume(engine, { generation, sync }, unfenced, timeoutMs);
     else {
-      await this.#state.journal.recover(session, this.#state.bootWatch.peers);
       await stateStore
         .beginGeneration({ generation, sync, journal: undefined }, () =>
           session.promote('cold', generation, timeoutMs),

@@ -34,6 +34,24 @@ export async function requestEarlyShutdown(
   }
 }
 
+/**
+ * Requests the shutdown. After a demote has timed out, the engine may still wait for the disks of an unprotected guest. It
+ * answers no request meanwhile, and then parks the guest.
+ * @returns false if there is no guest to wait for
+ */
+async function askDespiteDemote(
+  session: EngineSession,
+  before: EngineStatus,
+  mode: ShutdownMode,
+): Promise<boolean> {
+  if (before.state !== 'solo') return await askToPowerOff(session, mode);
+  await askToPowerOff(session, mode).catch(async (error: unknown) => {
+    const { state, disks_wait_ms } = await session.status();
+    if (state !== 'parked' && disks_wait_ms === 0) throw error;
+  });
+  return true;
+}
+
 export interface ShutdownParts {
   readonly stateStore: StateStore;
   readonly log: Logger;
@@ -53,22 +71,27 @@ export async function shutDownGuest(
   isAsked: boolean,
   mode: ShutdownMode = 'acpi',
 ): Promise<void> {
+  let hasResumed = false;
+  /** @returns false if the local copy is superseded */
+  const resume = async (engine: EngineStatus): Promise<boolean> => {
+    const begun = nextGeneration(engine, stateStore.known());
+    if (!begun) return false;
+    hasResumed = true;
+    log.info({ generation: begun.generation }, 'resuming the guest to shut it down');
+    await resumeGuest(session, stateStore, begun, Math.max(deadline - monotonic(), 1)).catch(
+      (error: unknown) => {
+        // The engine still executes a promote that this stop abandoned, so the guest may already be running.
+        if (!(error instanceof EngineRefusal)) throw error;
+        log.info({ reason: error.message }, 'engine rejected the resume request; continuing with shutdown');
+      },
+    );
+    return true;
+  };
   try {
     const engine = await session.status();
-    if (PAUSED_SOLE_COPY.includes(engine.state)) {
-      const begun = nextGeneration(engine, stateStore.known());
-      if (!begun) return;
-      log.info({ generation: begun.generation }, 'resuming the guest to shut it down');
-      await resumeGuest(session, stateStore, begun, Math.max(deadline - monotonic(), 1)).catch(
-        (error: unknown) => {
-          // The engine still executes a promote that this stop abandoned, so the guest may already be running.
-          if (!(error instanceof EngineRefusal)) throw error;
-          log.info({ reason: error.message }, 'engine rejected the resume request; continuing with shutdown');
-        },
-      );
-    }
+    if (PAUSED_SOLE_COPY.includes(engine.state) && !(await resume(engine))) return;
     if (!isAsked) {
-      if (!(await askToPowerOff(session, mode))) return;
+      if (!(await askDespiteDemote(session, engine, mode))) return;
       log.info('requested guest shutdown');
     }
     // Pacemaker stops both nodes concurrently. The guest's final output must not wait for a stopped secondary.
@@ -79,8 +102,11 @@ export async function shutDownGuest(
         session.enterSolo(next, undefined),
       );
     };
-    if (await hasPoweredOff(session, mode, deadline, releaseOutput))
-      log.info('the guest has powered itself off');
+    const see = async (now: EngineStatus) => {
+      if (now.state === 'parked' && !hasResumed && (await resume(now))) await askToPowerOff(session, mode);
+      await releaseOutput(now);
+    };
+    if (await hasPoweredOff(session, mode, deadline, see)) log.info('the guest has powered itself off');
     else log.warn('the guest did not shut down in time; forcing power off');
   } catch (error) {
     log.warn({ error: messageOf(error) }, 'failed to shut down the guest; forcing power off');

@@ -57,10 +57,12 @@ const GROUPS: readonly Group[] = [
   },
   {
     names: ['boot_elsewhere', 'failover_journal_mib'],
-    async apply({ engine, launch }, { boot_elsewhere, failover_journal_mib }) {
+    async apply({ engine, launch, status }, { boot_elsewhere, failover_journal_mib }) {
       requireJournalStaysUsable({ boot_elsewhere, failover_journal_mib });
       if (boot_elsewhere && launch.copies !== 'none')
         throw new AgentError('bad-parameter', 'boot_elsewhere=true needs shared disks: remove it');
+      if (status?.journal && status.state !== 'empty')
+        await engine.growJournal(status.journal.limit_bytes, failover_journal_mib * 2 ** 20);
       await engine.setLaunch({ boot_elsewhere });
     },
   },

@@ -1,3 +1,4 @@
+import { statfs } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { AgentError } from '../../common/error.js';
 import type { LogLevel } from '../../common/log-level.js';
@@ -62,18 +63,38 @@ export class LiveEngine {
     log.info(change, 'reloaded');
   }
 
+  /** Raises the limit of a failover journal in use. The engine has reserved twice the former limit. */
+  async growJournal(from_bytes: number, limit_bytes: number): Promise<void> {
+    const { paths, launch, log } = this.#parts;
+    if (limit_bytes <= from_bytes) return;
+    const needed_bytes = 2 * (limit_bytes - from_bytes);
+    const { bfree, bsize } = await statfs(paths.state_dir);
+    if (bfree * bsize < needed_bytes)
+      throw new AgentError(
+        'refused',
+        `the failover journal needs ${Math.ceil(needed_bytes / 2 ** 20)} MiB more in ${paths.state_dir}: free space on ${launch.node}`,
+      );
+    await this.#send((engine) => engine.setJournalLimit(limit_bytes));
+    log.info({ journal_limit_bytes: limit_bytes }, 'reloaded');
+  }
+
+  async #send(send: (engine: EngineClient) => Promise<void>): Promise<void> {
+    const { paths, launch } = this.#parts;
+    await withEngine(paths.engine_socket, send).catch((error: unknown) => {
+      const isUnknown = error instanceof EngineRefusal && error.message.includes('unknown variant `set-');
+      throw isUnknown ? new AgentError('refused', olderReleaseReason(launch.node)) : error;
+    });
+  }
+
   async #change(
     change: Partial<EngineSpec>,
     send: (engine: EngineClient) => Promise<void>,
     isForced = false,
   ): Promise<void> {
-    const { paths, launch, log } = this.#parts;
+    const { paths, log } = this.#parts;
     const spec = await this.spec();
     if (!isForced && isDeepStrictEqual({ ...spec, ...change }, spec)) return;
-    await withEngine(paths.engine_socket, send).catch((error: unknown) => {
-      const isUnknown = error instanceof EngineRefusal && error.message.includes('unknown variant `set-');
-      throw isUnknown ? new AgentError('refused', olderReleaseReason(launch.node)) : error;
-    });
+    await this.#send(send);
     await saveSpec(paths, { ...spec, ...change });
     log.info(change, 'reloaded');
   }

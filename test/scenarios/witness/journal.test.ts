@@ -51,12 +51,22 @@ test('a respawned supervisor merges the journal after the fencing, and the guest
   expect(await guest.coldBoots()).toBe(1);
 });
 
-test('force-boot recovers the journal of a crashed engine if the old primary does not return', async () => {
+test('force-boot recovers the journal of a node that has left the cluster, if the old primary does not return', async () => {
   const { lab } = guest;
   const since_ms = Date.now();
   const { primary, secondary, verifier, fence } = await resumeOnJournal(guest);
   await verifier.close();
   await guest.killEngine(secondary);
+  await waitFor(
+    'the supervisor to notice',
+    async () =>
+      (await lab.node(secondary).run(['cat', `/var/log/kemari/${RESOURCE}.log`])).includes(
+        'the engine is lost',
+      ),
+    WAIT,
+  );
+  // Pacemaker drops this attribute when the node leaves.
+  await lab.node(secondary).run(['attrd_updater', '-p', '-n', `kemari-old-primary-${RESOURCE}`, '-D']);
   await fence();
   await poweredOff({ guest }, since_ms, [primary]);
   await lab.power.off(primary);

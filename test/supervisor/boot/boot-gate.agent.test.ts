@@ -45,7 +45,7 @@ test('a malformed fencing constraint withholds the score until it is deleted', a
   await host.awaitScore('5');
 });
 
-test('the delay after a failed boot outlasts the engine, and ends when the operator permits a journal', async () => {
+test('the delay after a failed boot outlasts the engine, and ends with a probe', async () => {
   const host = await Host.create({ refuse });
   await host.run('start');
   await failBoots(host);
@@ -56,6 +56,6 @@ test('the delay after a failed boot outlasts the engine, and ends when the opera
   await host.run('start');
   await awaitAdvice(host, 'the last boot on n1 failed: the boot is refused');
   expect(await host.attribute('master-vm1')).toBe('-INFINITY');
-  await writeFile(`${host.paths.journal}.apply`, '');
+  await host.run('monitor', { OCF_RESKEY_CRM_meta_interval: '0' });
   await host.awaitScore('5');
 });

@@ -30,6 +30,37 @@ test('a guest resumed by an abandoned promote is still shut down', async () => {
   expect(states).toEqual([]);
 });
 
+test.each(['refuses', 'accepts'])(
+  'a guest that parks late is shut down if the engine %s the first request',
+  async (answer) => {
+    let state: EngineState = 'solo';
+    let generation = 3;
+    const session = {
+      status: () => Promise.resolve({ state, generation, swap_generation: null, disks_wait_ms: 0 }),
+      takeOverDisks: () => Promise.resolve(),
+      promote: (_: string, next: number) => Promise.resolve(([state, generation] = ['solo', next])),
+      pressPowerButton() {
+        state = generation === 3 ? 'parked' : 'ended';
+        const isRefused = state === 'parked' && answer === 'refuses';
+        return isRefused
+          ? Promise.reject(new EngineRefusal('wrong-role', 'the guest is parked'))
+          : Promise.resolve();
+      },
+    };
+    const stateStore = {
+      known: () => ({ generation }),
+      beginGeneration: (_: unknown, commandEngine: () => Promise<void>) => commandEngine(),
+    };
+    const parts = {
+      stateStore: stateStore as unknown as StateStore,
+      log: pino({ level: 'silent' }),
+      hasOutdateNotice: () => false,
+    };
+    await shutDownGuest(session as unknown as EngineSession, parts, monotonic() + 30_000, false);
+    expect(state).toBe('ended');
+  },
+);
+
 test('output during shutdown does not wait for a stopped secondary', async () => {
   const states: EngineState[] = ['protected', 'protected', 'frozen', 'solo', 'ended'];
   const enterSolo = vi.fn(() => Promise.resolve());

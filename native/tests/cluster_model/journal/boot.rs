@@ -1,4 +1,4 @@
-//! The cold boot, and the operator's commands that override its checks.
+//! The recovery of a journal, the cold boot, and the operator's commands that override their checks.
 
 use super::guard::Guard;
 use super::state::{Guest, Host, Node, State, Ticket};
@@ -22,8 +22,10 @@ impl Cluster {
 
     fn may_boot(&self, state: &State, node: Node) -> bool {
         let host = &state.hosts[node];
-        let mut peers = self.peers(state, node);
-        let absent = peers.clone().filter(|peer| !peer.is_online()).count();
+        let absent = self
+            .peers(state, node)
+            .filter(|peer| !peer.is_online())
+            .count();
         let is_newest = state
             .online()
             .all(|peer| peer.generation <= host.generation);
@@ -31,14 +33,34 @@ impl Cluster {
             (state.visible_constraint()).is_some_and(|one| !state.hosts[one.owner].is_online());
         let is_proven = absent == 0 || (absent == 1 && host.ran_last);
         let is_cleared = is_newest && !is_banned && (is_proven || host.is_forced);
-        let is_journal_decided = self.journal_of(host).is_none_or(|origin| {
-            let has_state = peers.any(|peer| peer.is_online() && peer.generation >= origin);
-            (absent == 0 || !self.has_guard(Guard::EveryPeerIsAsked))
-                && (has_state || !self.has_guard(Guard::OldPrimaryHasState))
-        });
         state.is_at_rest()
             && (is_cleared || (is_newest && !self.has_guard(Guard::NoBootElsewhere)))
-            && (is_journal_decided || host.is_forced)
+            && (self.journal_of(host).is_none() || !self.has_guard(Guard::ColdBootMerges))
+    }
+
+    /// `decideRecovery`. It needs neither an instance nor the right to boot.
+    pub(super) fn recover(&self, state: &mut State, node: Node) -> Option<()> {
+        let host = state.hosts[node];
+        let origin = self
+            .journal_of(&host)
+            .filter(|_| host.guest == Guest::None)?;
+        if self.has_guard(Guard::RecoveryChecksPeers) {
+            self.delete_if_a_peer_is_later(state, node);
+        }
+        let has_state =
+            (self.peers(state, node)).any(|peer| peer.is_online() && peer.generation >= origin);
+        let is_current = (self.peers(state, node).all(Host::is_online)
+            || !self.has_guard(Guard::EveryPeerIsAsked))
+            && (has_state || !self.has_guard(Guard::OldPrimaryHasState));
+        let is_claimed = self.has_guard(Guard::RecoveryChecksConstraint)
+            && (state.visible_constraint())
+                .is_some_and(|one| one.owner != node && one.generation > origin + 1);
+        let has_stayed =
+            host.stayed_since == Some(origin) && !self.peers(state, node).all(Host::is_online);
+        if state.is_at_rest() && !is_claimed && (is_current || has_stayed || host.is_forced) {
+            state.merge_file(node);
+        }
+        Some(())
     }
 
     fn delete_if_a_peer_is_later(&self, state: &mut State, node: Node) {
@@ -59,7 +81,7 @@ impl Cluster {
         }
     }
 
-    /// Takes the next step of a cold boot: the constraint, the journal, or the new generation with the guest.
+    /// Takes the next step of a cold boot: the constraint, or the new generation with the guest.
     pub(super) fn boot(&self, state: &mut State, node: Node) -> Option<()> {
         require(self.may_boot(state, node))?;
         let generation = state.hosts[node].generation + 1;
@@ -68,13 +90,6 @@ impl Cluster {
             .is_none_or(|one| one.owner != node)
         {
             state.claim(node, generation);
-        } else if self.journal_of(&state.hosts[node]).is_some()
-            && self.has_guard(Guard::ColdBootMerges)
-        {
-            if self.has_guard(Guard::ColdBootChecksPeers) {
-                self.delete_if_a_peer_is_later(state, node);
-            }
-            state.merge_file(node);
         } else {
             state.run_solo(node, generation);
         }

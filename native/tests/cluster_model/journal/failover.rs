@@ -67,6 +67,7 @@ impl Cluster {
             }
             Promotion::Recorded { has_journal: true } => {
                 state.hosts[node].guest = Guest::Journaled;
+                state.hosts[node].stayed_since = Some(generation);
                 state.pending = (!state.is_outranked(generation)).then_some(node);
                 return Some(());
             }

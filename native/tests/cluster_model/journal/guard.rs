@@ -15,15 +15,20 @@ pub enum Guard {
     MergeNeedsProof,
     ReplicaWaitsForMerge,
     ReceivingDeletes,
+    /// A cold boot waits for the merge.
     ColdBootMerges,
-    /// A cold boot deletes the journal if a peer reports a generation after R.
-    ColdBootChecksPeers,
-    /// A node with a journal boots only if every peer has published its state.
+    /// The recovery deletes the journal if a peer reports a generation after R.
+    RecoveryChecksPeers,
+    /// The recovery waits while another node has a constraint of a generation after R + 1.
+    RecoveryChecksConstraint,
+    /// A node that leaves the cluster loses the attribute that lets it merge without its peers.
+    StayEndsWithMembership,
+    /// A node that has left the cluster merges only if every peer has published its state.
     EveryPeerIsAsked,
     /// One of the peers must report R or later. Otherwise the old primary has lost its state.
     OldPrimaryHasState,
     NoBootElsewhere,
-    /// `kemari force-boot` checks the online peers as a cold boot does.
+    /// `kemari force-boot` checks the online peers as the recovery does.
     ForceChecksPeers,
     /// `kemari force-boot` deletes the journal if another node has a constraint of a generation after R + 1.
     ForceChecksConstraint,

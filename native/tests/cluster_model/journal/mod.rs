@@ -38,6 +38,7 @@ pub enum Action {
     Join(Node),
     Promote(Node),
     Merge(Node),
+    Recover(Node),
     Receive(Node),
     EnterSolo(Node),
     GiveUp(Node),
@@ -53,6 +54,15 @@ impl Cluster {
 
     /// The online nodes share their CIB, and their supervisors update `state.json`.
     fn follow_cluster(&self, state: &mut State) {
+        if self.has_guard(Guard::StayEndsWithMembership) {
+            for host in state
+                .hosts
+                .iter_mut()
+                .filter(|host| host.presence == Presence::Fenced)
+            {
+                host.stayed_since = None;
+            }
+        }
         let has_latest_cib = state.online().any(|host| host.has_latest_cib);
         let newest = state.online().map(|host| host.generation).max();
         for host in state.hosts.iter_mut().filter(|host| host.is_online()) {
@@ -76,6 +86,7 @@ impl Fair for Cluster {
                 Presence::Online => actions.extend([
                     Action::Promote(node),
                     Action::Merge(node),
+                    Action::Recover(node),
                     Action::Receive(node),
                     Action::EnterSolo(node),
                     Action::GiveUp(node),
@@ -139,6 +150,7 @@ impl Model for Cluster {
             Action::Join(node) => state.hosts[node].presence = Presence::Online,
             Action::Promote(node) => self.promote(&mut state, node)?,
             Action::Merge(node) => self.merge(&mut state, node)?,
+            Action::Recover(node) => self.recover(&mut state, node)?,
             Action::Receive(node) => self.receive(&mut state, node)?,
             Action::EnterSolo(node) => Self::enter_solo(&mut state, node)?,
             Action::GiveUp(node) => Self::give_up(&mut state, node)?,

@@ -72,6 +72,8 @@ pub struct Host {
     /// The key `journal` in `state.json`.
     pub key: Option<u8>,
     pub file: Option<File>,
+    /// The generation in the attribute `kemari-old-primary-RESOURCE`.
+    pub stayed_since: Option<u8>,
     /// Otherwise the node's own CIB has no constraint.
     pub has_latest_cib: bool,
 }
@@ -86,6 +88,7 @@ impl Host {
         is_forced: false,
         key: None,
         file: None,
+        stayed_since: None,
         has_latest_cib: true,
     };
 

@@ -131,21 +131,33 @@ fn cold_boot_must_merge_the_journal() {
 }
 
 #[test]
-fn cold_boot_must_delete_the_journal_if_a_peer_has_continued() {
+fn recovery_must_delete_the_journal_if_a_peer_has_continued() {
     let events = &[CrashNode, Disarm, CrashEngine];
-    assert_needed(Guard::ColdBootChecksPeers, 2, events, NO_STALE_MERGE);
+    assert_needed(Guard::RecoveryChecksPeers, 2, events, NO_STALE_MERGE);
 }
 
 #[test]
-fn cold_boot_must_wait_for_every_peer() {
+fn recovery_must_wait_for_every_peer() {
     let events = &[CrashNode, ForceBoot, CrashNode];
     assert_needed(Guard::EveryPeerIsAsked, 3, events, NO_STALE_MERGE);
 }
 
 #[test]
-fn cold_boot_must_notice_that_the_old_primary_lost_its_state() {
+fn recovery_must_notice_that_the_old_primary_lost_its_state() {
     let events = &[CrashNode, ForceBoot, CrashEngine, Reinstall];
     assert_needed(Guard::OldPrimaryHasState, 2, events, NO_STALE_MERGE);
+}
+
+#[test]
+fn node_that_has_left_must_not_merge_without_its_peers() {
+    let events = &[CrashNode, ForceBoot, CrashNode];
+    assert_needed(Guard::StayEndsWithMembership, 2, events, NO_STALE_MERGE);
+}
+
+#[test]
+fn node_that_has_stayed_must_notice_the_restore_of_an_absent_node() {
+    let events = &[CrashEngine, Restore, CrashNode];
+    assert_needed(Guard::RecoveryChecksConstraint, 2, events, NO_STALE_MERGE);
 }
 
 #[test]
