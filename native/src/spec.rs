@@ -380,26 +380,17 @@ pub struct UserLimits {
     pub wake_latency_us: i32,
 }
 
-impl Interface {
-    /// The MAC address.
-    ///
-    /// # Panics
-    /// If it has not been checked by [`Spec::read`].
-    pub fn address(&self) -> [u8; 6] {
-        parse_mac(&self.mac).expect("Spec::read validated the MAC address")
-    }
-}
-
 impl Spec {
     /// The guest's MAC addresses, indexed by interface number.
     ///
     /// # Panics
     /// If they have not been checked by [`Spec::read`].
     pub fn guest_addresses(&self) -> Vec<[u8; 6]> {
-        self.machine
-            .interfaces
-            .iter()
-            .map(Interface::address)
+        let addresses = self.machine.interfaces.iter();
+        addresses
+            .map(|interface| {
+                parse_mac(&interface.mac).expect("Spec::read validated the MAC address")
+            })
             .collect()
     }
 

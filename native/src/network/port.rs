@@ -22,9 +22,6 @@ pub struct Port {
     is_active: Cell<bool>,
     /// The VLANs on which the guest tags its own frames.
     tagged_vlans: RefCell<BTreeSet<u16>>,
-    /// The address that QEMU announces.
-    own: SourceAddress,
-    /// All other addresses of the guest.
     addresses: RefCell<AddressTable>,
 }
 
@@ -35,10 +32,6 @@ impl Port {
             attachment: Arc::new(Attachment::open(interface, cleanup)?),
             is_active: Cell::new(false),
             tagged_vlans: RefCell::new(tagged.copied().collect()),
-            own: SourceAddress {
-                mac: interface.address(),
-                vlan: None,
-            },
             addresses: RefCell::default(),
         })
     }
@@ -78,17 +71,17 @@ impl Port {
     pub fn send(&self, frame: &[u8]) -> io::Result<()> {
         self.tap().send(frame)?;
         self.observe(frame);
-        if !announcement::is_announcement(frame) || announcement::source_of(frame) != Some(self.own)
-        {
+        if !announcement::is_announcement(frame) {
             return Ok(());
         }
         for &vlan in self.tagged_vlans.borrow().iter() {
             self.tap().send(&announcement::with_tag(frame, vlan))?;
         }
         let addresses = self.addresses().into_iter();
+        let sender = announcement::source_of(frame).map(|source| source.mac);
         // The switches learn these addresses again, so the next promotion must announce them too.
         self.addresses.borrow_mut().refresh(Instant::now());
-        (addresses.filter(|address| address.mac != self.own.mac))
+        (addresses.filter(|address| Some(address.mac) != sender))
             .try_for_each(|address| self.tap().send(&announcement::announce(address)))
     }
 
@@ -103,7 +96,7 @@ impl Port {
 
     /// Learns the source address of a frame from the guest.
     pub fn observe(&self, frame: &[u8]) {
-        if let Some(source) = announcement::source_of(frame).filter(|source| *source != self.own) {
+        if let Some(source) = announcement::source_of(frame) {
             self.learn(source);
         }
     }
@@ -111,10 +104,10 @@ impl Port {
     /// Whether the frame has one of the guest's source addresses.
     pub fn is_from_guest(&self, frame: &[u8]) -> bool {
         announcement::source_of(frame)
-            .is_some_and(|source| source == self.own || self.addresses.borrow().contains(source))
+            .is_some_and(|source| self.addresses.borrow().contains(source))
     }
 
-    /// The guest's source addresses, except the one that QEMU announces.
+    /// The guest's source addresses.
     pub fn addresses(&self) -> Vec<SourceAddress> {
         self.addresses.borrow_mut().current(Instant::now())
     }

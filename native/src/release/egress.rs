@@ -51,7 +51,7 @@ pub trait Device {
         false
     }
 
-    /// The source addresses that an announcement adds to QEMU's, with the numbers of their interfaces.
+    /// The guest's source addresses, with the numbers of their interfaces.
     fn addresses(&self) -> Vec<(u8, SourceAddress)> {
         Vec::new()
     }
