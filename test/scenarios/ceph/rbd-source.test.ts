@@ -1,9 +1,6 @@
 // An imported guest whose disk is an RBD image with a Ceph key and the default features, which include the exclusive lock.
-// Ceph runs on a third node in standby.
 import { beforeAll, expect, test } from 'vitest';
-import { domainXml } from '../../lab/kemari/domain.js';
-import { importWithSecrets } from '../../lab/kemari/import.js';
-import { createCommand, moveCommand } from '../../lab/kemari/resource.js';
+import { moveCommand } from '../../lab/kemari/resource.js';
 import { nodeAddress } from '../../lab/networks.js';
 import { WriteVerifier } from '../../lab/traffic/write-verifier.js';
 import { waitFor } from '../../lab/wait-for.js';
@@ -11,14 +8,7 @@ import { useProtectedGuest } from '../hooks.js';
 import { kemari, pcsResource } from '../operations/disk-commands.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 import { resumeOnJournal, tuneWithJournal } from '../witness/journal-steps.js';
-
-const WAIT = { timeout_ms: 120_000 };
-const MONITOR = nodeAddress('sync', 3);
-const DISK = `<disk type='network'>
-  <source protocol='rbd' name='rbd/locked'><host name='${MONITOR}'/></source>
-  <auth username='kemari'><secret type='ceph' usage='client.kemari secret'/></auth>
-  <target dev='vda'/>
-</disk>`;
+import { createOnRbd, WAIT } from './rbd-guest.js';
 
 let guest: ProtectedGuest;
 let key: string;
@@ -26,19 +16,7 @@ const shell = (node: string, line: string) => guest.lab.node(node).run(['bash', 
 
 beforeAll(async () => {
   guest = await ProtectedGuest.hosts({ nodes: 3 });
-  await shell('n1', 'pcs node standby n3');
-  await shell('n3', `/run/project/test/lab/ceph.sh /srv/ceph ${MONITOR} vm1 128M`);
-  await shell('n3', 'rbd --conf /srv/ceph/ceph.conf create locked --size 128M');
-  key = await shell('n3', 'ceph --conf /srv/ceph/ceph.conf auth get-key client.kemari');
-  const report = await importWithSecrets(guest.lab, RESOURCE, domainXml().replace('<devices>', `$&${DISK}`), [
-    {
-      uuid: '0a81f5b2-8403-4b23-88d6-21ccc2f80d63',
-      usage: "<usage type='ceph'><name>client.kemari secret</name></usage>",
-      value: Buffer.from(key, 'base64'),
-    },
-  ]);
-  expect(report).toContain('Both nodes need the rbd command');
-  await guest.lab.node('n1').run(createCommand(RESOURCE));
+  key = await createOnRbd(guest);
 });
 useProtectedGuest(() => guest);
 
