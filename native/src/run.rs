@@ -19,7 +19,7 @@ use crate::control::{self, Event, SharedStatus, Status};
 use crate::definition::{Registry, descriptor_path};
 use crate::guest::accel::{self, Accel};
 use crate::guest::dirty::choice::{self, Kind};
-use crate::guest::{GuestError, Launch, Platform, Start, marks, qemu, xen};
+use crate::guest::{GuestError, Launch, Platform, Start, marks, qemu, record_closed_disks, xen};
 use crate::host::{Host, HostedVm};
 use crate::limits::Sizes;
 use crate::link::{Dialer, Key, KeyError, ListenError, Listener};
@@ -135,12 +135,14 @@ pub fn engine(
         run_with::<qemu::Guest>
     };
     run(
-        spec,
+        spec.clone(),
         spec_path,
         outdated_through,
         accepted_generations,
         set_log_level,
-    )
+    )?;
+    record_closed_disks(&spec);
+    Ok(())
 }
 
 /// Checks that the host can track dirty pages, and selects the method.

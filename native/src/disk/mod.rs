@@ -16,6 +16,7 @@ mod writeback;
 pub use access::protocol;
 pub use access::server::{DiskServer, ServedRole};
 pub use backend::buffer::Buffer;
+pub use backend::closed_digest::record_closed_digest;
 pub use backend::daemon::Image;
 pub use backend::identity::{StorageIdentity, has_unique_identity, identify_storage, identity_of};
 pub use backend::location::Location;

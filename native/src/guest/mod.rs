@@ -17,7 +17,7 @@ pub mod xen;
 pub use allocation::AllocationError;
 pub use error::GuestError;
 pub use platform::{Launch, Platform};
-pub use stores::marks;
+pub use stores::{marks, record_closed_disks};
 pub use vm::{
     AfterSave, Applied, CapturedAt, Devices, Drives, Follower, GuestEvent, GuestTime, Memory,
     Network, ProgressCallback, Ram, Receive, RunControl, RunState, SaveReadiness, Standby, Start,

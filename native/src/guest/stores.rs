@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use crate::disk::{
     Bitmap, Disks, Image, Location, Store, StoreError, Throttle, bitmap_for, has_unique_identity,
+    record_closed_digest,
 };
 use crate::guest::blockdev::{self, Blockdev};
 use crate::guest::error::{GuestError, call};
@@ -80,6 +81,17 @@ pub fn marks(spec: &Spec) -> Result<Vec<Option<Arc<Bitmap>>>, GuestError> {
         Ok(Some(Arc::new(marks)))
     });
     marks.collect()
+}
+
+/// Lets the next start recognize a new image on a replicated disk. This reads the disks, so a failing engine must not call it.
+pub fn record_closed_disks(spec: &Spec) {
+    for disk in spec.machine.disks.iter().filter(|disk| is_resizable(disk)) {
+        if let Some(bitmap) = &disk.marks
+            && let Err(error) = record_closed_digest(&locate(spec, disk), bitmap)
+        {
+            tracing::warn!(%error, bitmap = %bitmap.display(), "failed to record the digest of a closed disk");
+        }
+    }
 }
 
 /// Whether `source` refers to the same storage on every host that can reach it.

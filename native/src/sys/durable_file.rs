@@ -1,4 +1,4 @@
-//! Replaces a small file atomically.
+//! Replaces or removes a small file durably.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -28,6 +28,15 @@ pub fn rename_into_place(path: &Path, contents: &[u8]) -> io::Result<File> {
     file.sync_all()?;
     fs::rename(&next, path)?;
     Ok(file)
+}
+
+/// Removes the file at `path`, so that a power cut does not bring it back.
+///
+/// # Errors
+/// The I/O error.
+pub fn remove(path: &Path) -> io::Result<()> {
+    fs::remove_file(path)?;
+    sync_folder_of(path)
 }
 
 /// Makes the directory entry of `path` durable.

@@ -5,6 +5,7 @@ pub mod backing;
 pub mod block_device;
 pub mod blocks;
 pub mod buffer;
+pub mod closed_digest;
 pub mod daemon;
 mod daemon_process;
 pub mod identity;

@@ -5,6 +5,8 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use crate::sys::durable_file;
+
 /// Names a disk by its path or URL and its storage identity. `src/state/overwrite-permit.ts` writes the same text.
 pub fn label_of(name: &str, identity: &str) -> String {
     format!("{name}\n{identity}\n")
@@ -32,7 +34,7 @@ pub(super) fn permit_if_absent(bitmap: &Path, label: &str) -> io::Result<()> {
 /// Ends the permit, because a resync has used it or the guest now writes to the disk.
 pub fn revoke_permit(bitmap: &Path) {
     // The file rarely exists. If the directory is not writable, the next bitmap update reports that.
-    let _ = fs::remove_file(permit_of(bitmap));
+    let _ = durable_file::remove(&permit_of(bitmap));
 }
 
 /// Removes the record of a refusal.

@@ -19,6 +19,7 @@ use super::bitmap_file::{PreviousState, Record, store_digest};
 use super::capacity;
 use super::lineage::{new_lineage, renew};
 use super::permit::{forget_refusal, label_of, permit_if_absent};
+use crate::disk::backend::closed_digest::was_rewritten;
 use crate::disk::backend::identity::StorageIdentity;
 use crate::disk::backend::store::Store;
 
@@ -35,15 +36,20 @@ pub fn bitmap_for(
 ) -> Result<Bitmap, BitmapError> {
     let failed = |source| of_path(path, source);
     forget_refusal(path);
+    let is_rewritten = was_rewritten(store.location(), path).map_err(failed)?;
     let is_displaced = select_bitmap(path, known).map_err(failed)?;
-    let bytes = size_of(store, path, known);
+    let bytes = if is_rewritten {
+        store.bytes()
+    } else {
+        size_of(store, path, known)
+    };
     // Only an image has a modification time that could reveal other changes.
     let is_device = known.has_unique_identity && known.written_ns == 0;
     let recorded = match Record::read(path) {
         Record::Bitmap(header) if is_device && header.has_grown(bytes, known) => header.bytes,
         _ => bytes,
     };
-    if let Some(marks) = Bitmap::find(path, recorded, known)? {
+    if !is_rewritten && let Some(marks) = Bitmap::find(path, recorded, known)? {
         marks.grow_dirty(bytes)?;
         // A blank device without a stable identity may be the replacement for a failed disk.
         let is_sure = known.has_unique_identity || !marks.has_content() || !store.is_blank();
@@ -58,7 +64,9 @@ pub fn bitmap_for(
     let label = label_of(&store.name(), &known.name);
     let record = Record::read(path);
     let inherited = match &record {
-        Record::Bitmap(header) if header.has_grown(bytes, known) => Some(header.copy.id),
+        Record::Bitmap(header) if !is_rewritten && header.has_grown(bytes, known) => {
+            Some(header.copy.id)
+        }
         Record::Restored { id, disk } if *disk == label => Some(*id),
         _ => None,
     };

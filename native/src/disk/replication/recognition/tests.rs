@@ -113,6 +113,27 @@ fn grown_disk_stays_a_copy_but_shrunk_disk_does_not() {
 }
 
 #[test]
+fn new_image_is_recognized_although_the_header_permits_it() {
+    for (bytes, content, is_copy) in [
+        (BYTES, 1, true),
+        (BYTES, 2, false),
+        (2 * BYTES, 1, true),
+        (2 * BYTES, 2, false),
+    ] {
+        let target = Target::new();
+        target.put("disk", 1);
+        let store = target.store("disk");
+        let marks = target.bitmap(&store);
+        // A device has no modification time.
+        marks.record_clean_close(0).expect("close");
+        crate::disk::record_closed_digest(store.location(), marks.path()).expect("record");
+        fs::write(target.path("disk"), vec![content; bytes]).expect("write the image");
+        assert_eq!(are_related(target.id("disk"), marks.copy().id), is_copy);
+        assert!(!is_copy || !target.path("vda.closed").exists());
+    }
+}
+
+#[test]
 fn interrupted_resize_keeps_the_size_and_the_bitmap() {
     let target = Target::new();
     target.put("disk", 1);

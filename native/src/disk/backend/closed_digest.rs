@@ -1,0 +1,76 @@
+//! `DISK.closed`: a digest of the first MiB of a replicated disk, from a requested stop until the next start.
+//!
+//! It reveals a new image where the bitmap's header cannot. A device has no modification time, and a larger image that was
+//! copied over a file looks like a resize. The first line names the disk and the modification time of its bitmap. A restore,
+//! or a release that does not know this file, therefore voids the record.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::buffer::Buffer;
+use super::identity::{has_unique_identity, identity_of};
+use super::location::Location;
+use super::luks;
+use crate::sys::durable_file;
+
+const DIGESTED_BYTES: usize = 1 << 20;
+
+/// Records the digest of the closed disk whose bitmap is `bitmap`.
+///
+/// # Errors
+/// The I/O error.
+pub fn record_closed_digest(disk: &Location, bitmap: &Path) -> io::Result<()> {
+    // Deriving a key would delay the stop by seconds.
+    let is_slow = matches!(disk, Location::Image(image) if luks::needs_key(image) && !luks::is_raw_luks(image));
+    // The header already has this digest for a disk without a unique identity.
+    let Some(path) = disk.file() else {
+        return Ok(());
+    };
+    if is_slow || !has_unique_identity(path)? {
+        return Ok(());
+    }
+    File::open(path)?.sync_all()?;
+    let record = subject(path, bitmap)? + &digest(disk)?;
+    durable_file::replace(&record_of(bitmap), record.as_bytes())
+}
+
+/// Whether the disk has changed since the record. The caller must then replace the bitmap. Otherwise the record ends here.
+///
+/// # Errors
+/// If the record cannot be removed.
+pub fn was_rewritten(disk: &Location, bitmap: &Path) -> io::Result<bool> {
+    let file = record_of(bitmap);
+    let Ok(record) = fs::read_to_string(&file) else {
+        return Ok(false);
+    };
+    let subject = disk.file().and_then(|path| subject(path, bitmap).ok());
+    if let Some(recorded) = subject.and_then(|subject| record.strip_prefix(&subject))
+        && digest(disk).is_ok_and(|found| found != recorded)
+    {
+        return Ok(true);
+    }
+    durable_file::remove(&file).map(|()| false)
+}
+
+fn record_of(bitmap: &Path) -> PathBuf {
+    bitmap.with_extension("closed")
+}
+
+fn subject(disk: &Path, bitmap: &Path) -> io::Result<String> {
+    let found = fs::metadata(bitmap)?;
+    let (seconds, nanoseconds) = (found.mtime(), found.mtime_nsec());
+    Ok(format!(
+        "{}; {seconds}.{nanoseconds:09}\n",
+        identity_of(disk)?
+    ))
+}
+
+fn digest(disk: &Location) -> io::Result<String> {
+    let mut beginning = Buffer::new(DIGESTED_BYTES);
+    disk.read_beginning(&mut beginning)?;
+    Ok(format!("{:016x}\n", xxh3_64(&beginning)))
+}
