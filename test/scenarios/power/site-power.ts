@@ -70,9 +70,11 @@ async function expectRecovery(guest: ProtectedGuest, confirmed: number): Promise
   await new Witness(lab, QNETD_ADDRESS).start();
   await Promise.all(lab.nodes.map((node) => lab.power.on(node)));
   const primary = await guest.protected();
-  const reader = await WriteVerifier.open(lab);
-  expect(reader.entries).toBeGreaterThanOrEqual(confirmed);
-  await reader.close();
+  expect(await lostEntries(guest, confirmed)).toEqual({ shared: 0, n1: 0, n2: 0 });
+  // The unconfirmed entry may be on one disk only, so the guest writes it again before it counts them all.
+  const verifier = await WriteVerifier.open(lab, 'file', { first: confirmed, pause_s: 0.02 });
+  await verifier.waitForEntries(2);
+  await verifier.close();
   expect(await verifyFrom(guest, primary)).toMatchObject({ exit_code: 0 });
 }
 
