@@ -44,7 +44,8 @@ export async function demote(given: Environment): Promise<number> {
     await requestDemote(env, paths, deadline);
   }
   // Pacemaker demotes a primary before it stops it. A deleted setting may be its only reason for both.
-  await restoreSettings(env, deadline);
+  // Without an engine, this node has no guest to keep, and the failover must not wait for the CIB.
+  if (await isEngineAlive(paths, await readProcessRecord(paths))) await restoreSettings(env, deadline);
   return exitCode.ok;
 }
 

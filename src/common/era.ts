@@ -15,6 +15,9 @@ export interface GenerationRange {
 
 export const ALL_GENERATIONS: GenerationRange = { first: 0, last: Number.MAX_SAFE_INTEGER };
 
+/** No primary has generation 0. */
+export const NO_GENERATIONS: GenerationRange = { first: 0, last: 0 };
+
 export function eraOf(generation: number): number {
   return Math.floor(generation / ERA_GENERATIONS);
 }

@@ -56,8 +56,8 @@ export const NODE_ATTRIBUTES = {
     lifetime: 'node',
     is_restored: false,
   },
-  /** A replaced disk of an empty instance. */
-  replaced: { name: 'kemari-replaced-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
+  /** A replaced disk that waits for the operator's choice. */
+  replaced: { name: 'kemari-replaced-RESOURCE', write: 'private', lifetime: 'node', is_restored: true },
   /** The state of each guest interface. */
   network: { name: 'kemari-network-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
   /** The seconds by which a secondary's clock is ahead of the primary's. Absent while the clocks agree. */

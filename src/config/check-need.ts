@@ -9,7 +9,7 @@ import type { RbdSource } from '../domain/disk-source.js';
 import { listeningPorts } from '../host/listening-ports.js';
 import { isLocalFileSystem, mountContaining } from '../host/mounts.js';
 import { isReachable, stampOf } from '../host/reachable.js';
-import { cephUserOf, mayBreakLock } from './ceph-capability.js';
+import { describeDenial, mayBreakLock } from './ceph-capability.js';
 import { DiskCheck } from './check-disk.js';
 import type { Need } from './promotion-needs.js';
 
@@ -62,7 +62,7 @@ export class NeedChecker {
       // The check of the disk reports a cluster that does not answer.
       return { is_fatal: false, reason: `${name} cannot be checked on this host: ${messageOf(error)}` };
     }
-    const reason = `${name} cannot be broken: give the Ceph user ${cephUserOf(source)} the capability mon 'profile rbd'`;
+    const reason = describeDenial(name, source);
     return { is_fatal: true, reason, cause: { code: 'ceph-blocklist' } };
   }
 

@@ -3,11 +3,11 @@ import { AgentError } from '../common/error.js';
 import { attributeName, type AttributeKey } from '../common/node-attributes.js';
 import { isValidResourceName, pathsOf, type Environment } from '../common/paths.js';
 import { descendants, type Element } from '../common/xml.js';
+import { nameOfSource } from '../domain/disk-source.js';
 import type { Vm } from '../domain/vm.js';
 import { parseCib } from '../pacemaker/cib.js';
-import { ToolTimeoutError } from '../pacemaker/growing-timeout.js';
 import { idOf, vmResources } from '../pacemaker/resources.js';
-import { cib, readAttributes, tool } from '../pacemaker/tools.js';
+import { cib, NoAttributeError, readAttributes, tool } from '../pacemaker/tools.js';
 import { parseNodeState } from '../state/attribute.js';
 import { readSpec } from '../state/launch.js';
 import { parseClaim, readStoredClaim, type DiskClaim } from './claim.js';
@@ -60,7 +60,8 @@ export async function findConflict(
   for (const resource of knownResources(cluster).filter((one) => one !== applicant.resource)) {
     const other = { ...applicant, resource };
     const claims = await readClaims(other);
-    if (claims.length > 0 && !claims.some((claim) => claim.disks.some(isWanted))) continue;
+    const isUnclaimed = claims.length > 0 && !claims.some((claim) => claim.disks.some(isWanted));
+    if (isUnclaimed && !(await namesDisk(cluster, resource, disks))) continue;
     own ??= await readClaimant(cluster, applicant, await readClaims(applicant), disks);
     const claimant = await readClaimant(cluster, other, claims);
     const disk = diskOwnedBy(claimant, own);
@@ -69,6 +70,14 @@ export async function findConflict(
       best = { conflict: { disk: disk.name, owner: resource }, claimant };
   }
   return best?.conflict;
+}
+
+/** The domain XML may be newer than the claims. Compares only names, because another VM's storage may hang. */
+async function namesDisk(cluster: Element, resource: string, disks: readonly KeyedDisk[]): Promise<boolean> {
+  const entry = vmResources(cluster).find(({ id }) => id === resource);
+  const domain = entry && (await readDomainOf(entry));
+  const names = domain ? disksOfDomain(domain.vm).map(({ source }) => nameOfSource(source)) : [];
+  return disks.some(({ name, read_only }) => !read_only && names.includes(name));
 }
 
 /** Includes the deleted resources that Pacemaker may still be stopping. */
@@ -122,7 +131,7 @@ async function readClaimant(
   return { ...rank, configured, held };
 }
 
-/** attrd_updater fails for a missing attribute. A timeout must not pass for that. */
+/** attrd_updater fails for a missing attribute. Another failure must not pass for that. */
 async function query(key: AttributeKey, resource: string): Promise<ReadonlyMap<string, string>> {
   try {
     const output = await tool('attrd_updater', [
@@ -134,7 +143,7 @@ async function query(key: AttributeKey, resource: string): Promise<ReadonlyMap<s
     ]);
     return readAttributes(parseCib(output, 'attrd_updater'));
   } catch (error) {
-    if (error instanceof ToolTimeoutError) throw error;
+    if (!(error instanceof NoAttributeError)) throw error;
     return new Map();
   }
 }

@@ -15,6 +15,12 @@ const CRM_EX_USAGE = 64;
 /** The installed version of a tool does not accept the options. */
 export class ToolUsageError extends AgentError {}
 
+/** For a missing attribute, attrd_updater exits with CRM_EX_CONFIG, or with CRM_EX_NOSUCH in early 2.1 releases. */
+const NO_ATTRIBUTE: readonly (number | undefined)[] = [78, 105];
+
+/** No node has the queried attribute. */
+export class NoAttributeError extends AgentError {}
+
 /**
  * Runs a cluster tool with a timeout, so that an unresponsive cluster cannot block the supervisor.
  * @throws AgentError missing-requirement: the tool is not installed; unavailable: it failed or timed out
@@ -41,6 +47,8 @@ export async function tool(
     const why = result.timedOut ? `did not answer within ${timeout} ms` : result.shortMessage;
     const message = `${name} failed: ${[result.stderr.trim(), why].filter(Boolean).join('; ')}`;
     if (result.exitCode === CRM_EX_USAGE) throw new ToolUsageError('unavailable', message);
+    if (name === 'attrd_updater' && NO_ATTRIBUTE.includes(result.exitCode))
+      throw new NoAttributeError('unavailable', message);
     if (result.timedOut) throw new ToolTimeoutError('unavailable', message);
     const code = NOT_INSTALLED.includes(result.code) ? 'missing-requirement' : 'unavailable';
     throw new AgentError(code, message, { cause: result.cause });

@@ -64,7 +64,7 @@ export async function renewStaleLineages(paths: ResourcePaths): Promise<void> {
   await writeRecords(paths, disks, durable.generation);
 }
 
-/** Names a disk that differs from the record. The engine must have started. Never throws. */
+/** Names a disk that differs from the record, as of the engine's last start. Never throws. */
 export async function findReplacedDisk(paths: ResourcePaths): Promise<string | undefined> {
   // A node that cannot read its state directory cannot start a generation either.
   const disks = await readLineages(paths).catch(() => []);

@@ -86,3 +86,17 @@ test('import and check-config warn of what another VM has too', async () => {
   }
   expect((await host.run(`check-config ${config}`)).stdout).not.toContain('also has');
 });
+
+test('a node accepts no resync of a blank disk until its owner is deleted', async () => {
+  const { host } = await hostWithCopy();
+  await host.setAttribute('kemari-copy-disk', 'n2', '3:n2:clean:stopped');
+  await host.setAttribute('kemari-vm1-disk', 'n2', '1:n2:solo:primary');
+  expect(await host.run('start', { OCF_RESKEY_disk_mode: 'replicated' })).toMatchObject({ code: 0 });
+  const ranges = async () => (await host.journal()).filter((line) => line.includes('accept-generations'));
+  await expect.poll(ranges, { timeout: 20_000 }).toHaveLength(1);
+  await expect
+    .poll(() => host.attribute('kemari-advice-vm1'), { timeout: 20_000 })
+    .toContain('the VM copy owns');
+  await host.setCib('protected');
+  await expect.poll(ranges, { timeout: 20_000 }).toHaveLength(2);
+});

@@ -6,23 +6,33 @@ import type { Environment, ResourcePaths } from '../../common/paths.js';
 import { readVm } from '../../config/read-config.js';
 import { isBlank, replicatedDisks } from '../../config/replicated-disks.js';
 import { readParameters } from '../../pacemaker/parameters.js';
-import { deletePrivateAttribute, setPrivateAttribute } from '../../pacemaker/tools.js';
+import { deletePrivateAttribute, queryAttributes, setPrivateAttribute } from '../../pacemaker/tools.js';
+import { parseNodeState } from '../../state/attribute.js';
 import { BITMAP_SUFFIX, closedMtime, disksWithFile } from '../../state/bitmap-file.js';
+import { findReplacedDisk } from '../../state/disk-lineage.js';
 import { wasStarted } from '../context.js';
 
 /**
- * Reports an image that has changed since its clean close, because this node may get no instance.
+ * Reports a disk that was replaced or has changed since its clean close, because this node may get no instance.
  * A supervisor replaces the report with the engine's finding, which can tell a resize from a new image.
  * @throws AgentError if the update fails
  */
 export async function publishReplaced(paths: ResourcePaths, env: Environment, node: string): Promise<void> {
   if ((await disksWithFile(paths, BITMAP_SUFFIX)).length === 0) return;
-  const disk = await bounded('reading the disks', findChangedImage(paths, env), limits.mounts_ms).catch(
-    () => undefined,
-  );
+  const find = async () => (await findReplacedDisk(paths)) ?? (await findChangedImage(paths, env));
+  const found = await bounded('reading the disks', find(), limits.mounts_ms).catch(() => undefined);
+  // A disk that has not been chosen must not keep a running guest from booting again after a crash.
+  const disk = found === undefined || (await peerHasGuest(paths, node)) ? undefined : found;
   if (wasStarted(paths)) return;
   const name = attributeName('replaced', paths.resource);
   await (disk === undefined ? deletePrivateAttribute(name, node) : setPrivateAttribute(name, node, disk));
+}
+
+async function peerHasGuest({ resource }: ResourcePaths, me: string): Promise<boolean> {
+  return [...(await queryAttributes(attributeName('node_state', resource)))].some(([node, text]) => {
+    const role = parseNodeState(text)?.role;
+    return node !== me && (role === 'primary' || role === 'replica');
+  });
 }
 
 async function findChangedImage(paths: ResourcePaths, env: Environment): Promise<string | undefined> {

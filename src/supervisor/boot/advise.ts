@@ -117,10 +117,14 @@ function adviseOnState({
   // A newer node gives its own advice, but one with a replaced disk may have no instance.
   if (!replaced_peer && peers.some(([, one]) => one && isNewer(one, durable, me))) return undefined;
   const replaced = replaced_disk === undefined ? replaced_peer : { node: me, disk: replaced_disk };
+  const start =
+    replaced && peer_disks.get(replaced.node)?.role === 'stopped'
+      ? `end the standby or ban of ${replaced.node}, so that its instance checks the disk; then, `
+      : '';
   if (replaced)
     return {
       reason: `${replaced.disk} on ${replaced.node} was replaced or modified outside Kemari, and another node has the previous guest`,
-      next_step: `to keep that guest, put the previous disk back and run: pcs resource restart ${resource}-clone; or run kemari force-boot ${resource} on the other node; or, to boot the new disk, run on ${replaced.node}: kemari force-boot ${resource}`,
+      next_step: `${start}to keep that guest, put the previous disk back and run: pcs resource restart ${resource}-clone; or run kemari force-boot ${resource} on the other node; or, to boot the new disk, run on ${replaced.node}: kemari force-boot ${resource}`,
     };
   const absent = peers.flatMap(([peer, one]) => (one ? [] : [peer])).join(' and ');
   if (absent === '') return undefined;

@@ -4,6 +4,7 @@ import { bounded } from '../../common/bounded.js';
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
+import { describeDenial, mayBreakLock } from '../../config/ceph-capability.js';
 import { NeedChecker } from '../../config/check-need.js';
 import { promotionNeeds } from '../../config/promotion-needs.js';
 import { withEngine } from '../../engine/client.js';
@@ -15,6 +16,7 @@ import type { SupervisorParts } from '../cluster/parts.js';
 import type { Advice } from './attributes.js';
 import { DiskClaimant } from './disk-claimant.js';
 import { leaveFailure, nextFailure, takeFailure, type FailedBoot } from './failed-boot.js';
+import { hasForeignReplica } from './foreign-replica.js';
 
 /** Returns why the cluster state forbids a cold boot on this node. */
 type ClusterCheck = () => Promise<string | undefined>;
@@ -31,6 +33,7 @@ export class BootGate {
   #failure: FailedBoot | undefined;
   #needs = new NeedChecker();
   #ownsDisks = false;
+  #ownsReplicas: boolean | undefined;
 
   constructor(parts: SupervisorParts) {
     this.#parts = parts;
@@ -40,6 +43,11 @@ export class BootGate {
   /** Whether the last check has found no disk that belongs to another VM. */
   get ownsDisks(): boolean {
     return this.#ownsDisks;
+  }
+
+  /** As {@link ownsDisks}, but only for the disks that a resync writes. Undefined before the first check. */
+  get ownsReplicas(): boolean | undefined {
+    return this.#ownsReplicas;
   }
 
   /** The obstacle may be in the settings with which this instance has started, and no promote will replace them. */
@@ -98,6 +106,7 @@ export class BootGate {
     const [{ launch }, failure] = [this.#parts, this.#failure];
     const conflict = await this.claimant.findConflict();
     this.#ownsDisks = !conflict;
+    this.#ownsReplicas = !conflict || !(await hasForeignReplica(this.#parts));
     if (conflict) {
       this.retrySoon();
       return describeConflict(conflict, launch.resource);
@@ -105,13 +114,23 @@ export class BootGate {
     if (this.#purpose !== 'boot') return undefined;
     // The start has just checked the needs, and the promote checks the cluster.
     const reason =
-      (failure && ((await whyForbidden?.()) ?? (await this.#unmetNeed()))) ?? (await this.#lockedDisk());
+      (failure && ((await whyForbidden?.()) ?? (await this.#unmetNeed()))) ??
+      (await this.#unbreakableLock()) ??
+      (await this.#lockedDisk());
     if (reason !== undefined) {
       this.retrySoon();
       return this.#adviseWait(reason);
     }
     if (!failure) return undefined;
     return monotonic() >= failure.retry_at ? undefined : this.#adviseRetry(failure.reason);
+  }
+
+  /** The guest would boot despite the lock of a failed node, but its writes would fail. */
+  async #unbreakableLock(): Promise<string | undefined> {
+    for (const need of promotionNeeds((await readSpec(this.#parts.paths)).machine))
+      if (need.kind === 'lock-break' && !(await mayBreakLock(need.source, 'current').catch(() => true)))
+        return describeDenial(need.name, need.source);
+    return undefined;
   }
 
   async #lockedDisk(): Promise<string | undefined> {
@@ -123,6 +142,7 @@ export class BootGate {
 
   async #unmetNeed(): Promise<string | undefined> {
     for (const need of promotionNeeds((await readSpec(this.#parts.paths)).machine)) {
+      if (need.kind === 'lock-break') continue;
       // `kemari media` may have replaced the medium in engine.json.
       const unmet = need.kind === 'medium' ? undefined : await this.#needs.check(need);
       if (unmet?.is_fatal) return unmet.reason;

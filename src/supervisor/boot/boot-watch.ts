@@ -1,6 +1,6 @@
 import { basename } from 'node:path';
 import { monotonic } from '../../common/clock.js';
-import type { GenerationRange } from '../../common/era.js';
+import { NO_GENERATIONS, type GenerationRange } from '../../common/era.js';
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { Candidate } from '../../config/candidate.js';
@@ -176,7 +176,8 @@ export class BootWatch {
         ? boot_wait.advice
         : advise({ ...evidence, ...this.#obstacles, missing_address });
       this.#advise(isEmpty ? advice : undefined);
-      await this.#accept(session, rejoin.accepted);
+      const mayResync = durable.generation > 0 || this.gate.ownsReplicas;
+      if (mayResync !== undefined) await this.#accept(session, mayResync ? rejoin.accepted : NO_GENERATIONS);
       await this.#recordLineages(engine, durable);
     } catch (error) {
       if (error !== stateStore.failure) log.warn(messageOf(error));
@@ -227,13 +228,16 @@ export class BootWatch {
   }
 
   async #accept(session: EngineSession, range: GenerationRange): Promise<void> {
-    if (this.#parts.launch.copies === 'none') return;
     if (this.#accepted?.first === range.first && this.#accepted.last === range.last) return;
-    await session.acceptGenerations(range).catch((error: unknown) => {
-      // An engine of release 0.2.0 rejects the command, and accepts every generation.
-      if (!(error instanceof AgentError) || error.code === 'timeout' || error.code === 'not-running')
-        throw error;
-    });
+    const { launch, paths } = this.#parts;
+    const isReplicated =
+      launch.copies !== 'none' || (await readSpec(paths)).machine.disks.some(({ marks }) => marks !== null);
+    if (isReplicated)
+      await session.acceptGenerations(range).catch((error: unknown) => {
+        // An engine of release 0.2.0 rejects the command, and accepts every generation.
+        if (!(error instanceof AgentError) || error.code === 'timeout' || error.code === 'not-running')
+          throw error;
+      });
     this.#accepted = range;
   }
 

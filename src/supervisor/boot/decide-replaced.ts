@@ -26,7 +26,7 @@ export function findReplacedPeer(
   for (const [node, state] of peers) {
     const disk = replaced.get(node);
     // Nothing withdraws the report of a stopped node, so it counts only if that node had the last replica or guest.
-    const isObsolete = state?.role === 'stopped' && state.generation < generation - 1;
+    const isObsolete = state?.role === 'stopped' && state.generation < Math.max(generation - 1, 1);
     if (disk !== undefined && !inconsistent.has(node) && !isObsolete) return { node, disk };
   }
   return undefined;

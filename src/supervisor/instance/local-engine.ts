@@ -1,7 +1,9 @@
+import { NO_GENERATIONS } from '../../common/era.js';
 import { AgentError, messageOf, toAgentError } from '../../common/error.js';
 import { isAlive, type ProcessIdentity } from '../../common/process-identity.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { ownGenerations } from '../boot/decide-rejoin.js';
+import { hasForeignReplica } from '../boot/foreign-replica.js';
 import { EngineSession, type SessionOwner } from '../process/engine-session.js';
 import type { GuestHealth } from '../health/guest-health.js';
 import { disksHang } from '../health/hanging-disks.js';
@@ -98,8 +100,10 @@ export class LocalEngine {
     await this.record();
     await stateStore.open();
     const durable = stateStore.known();
+    // A primary may connect before the boot gate's first check.
+    const isForeign = durable.generation === 0 && (await hasForeignReplica(this.#parts).catch(() => true));
     const generations = {
-      ...ownGenerations(this.#parts.launch, durable),
+      ...(isForeign ? NO_GENERATIONS : ownGenerations(this.#parts.launch, durable)),
       outdated_through: durable.outdated_through,
     };
     const note = (engine: ProcessIdentity) => stateStore.record(engine, undefined, false);

@@ -30,9 +30,10 @@ export function desiredAttributes(model: Model, score: string | null, now: numbe
     ...{ last_failure, replaced, witness, advice, candidate, forced_boot, settings, disk_claim },
   };
   // state.json may still change, so the stop action publishes the node state afterwards.
+  // A replaced disk stays published. Otherwise a ban of this node would let a peer boot the previous guest.
   if (phase === 'stopping') {
     const deleted = { score: null, node_state: null, generation: null, status: null, clock: null };
-    return { ...deleted, ...reports, advice: null, replaced: replaced && null, network: seen?.links && null };
+    return { ...deleted, ...reports, advice: null, network: seen?.links && null };
   }
   if (!seen) return { score: phase === 'lost' || model.is_score_dropped ? null : undefined, ...reports };
   const { engine, durable, readiness, frozen_since } = seen;

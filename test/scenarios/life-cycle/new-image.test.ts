@@ -60,6 +60,17 @@ test.for([
       await shell(guest, node, `pcs node unstandby ${node}`);
       await guest.lab.settled(WAIT.timeout_ms);
     }
+    if (role === 'secondary') {
+      await shell(
+        guest,
+        node,
+        `pcs node standby ${node} --wait; pcs resource refresh ${RESOURCE} node=${node}`,
+      );
+      await awaitReason(guest, guest.other(node), `vda on ${node} was replaced or modified`);
+      await shell(guest, node, `pcs node unstandby ${node}`);
+      await guest.lab.settled(WAIT.timeout_ms);
+      expect(await guest.coldBoots(), 'a standby is not a choice').toBe(boots);
+    }
     expect(await follow(guest, advice)).toContain(`${guest.other(node)} keeps its disks until`);
     await guest.promotedOn(node);
     await follow(guest, await awaitReason(guest, node, `${guest.other(node)} keeps its disks`));

@@ -110,6 +110,9 @@ describe('the cold-start score', () => {
   test("a peer's new image needs force-boot, unless it is blank or on a former spare", () => {
     const find = (state: string, ...inconsistent: string[]) =>
       findReplacedPeer(5, peers(state), new Map([['n2', 'vda']]), new Set(inconsistent));
+    expect(
+      findReplacedPeer(1, peers('0:-:none:stopped'), new Map([['n2', 'vda']]), new Set()),
+    ).toBeUndefined();
     const [older, replaced_peer] = [peers('4:n1:outdated:stopped'), find('4:n1:outdated:stopped')];
     expect(score(clean, older, { replaced_peer })).toBeNull();
     expect(score(clean, older, { replaced_peer, is_forced: true })).toBe(10);
