@@ -1,6 +1,5 @@
 //! The replica's state other than guest RAM. It does not survive an engine restart.
 
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -74,8 +73,6 @@ pub struct Replica {
     pub inputs: [PacketLog; 2],
     /// Bytes of RAM received in the initial sync.
     pub sync_bytes: u64,
-    /// Bytes of RAM that nothing has written. The range holds only in the initial sync, when no guest runs on this RAM.
-    pub untouched: Range<usize>,
     /// The outdated replica whose RAM is still intact. It can never resume, but it shortens the next initial sync.
     pub base: Option<ReplicaHeld>,
 }
@@ -159,27 +156,12 @@ impl Replica {
         self.sync_bytes += runs.pages() * PAGE_BYTES as u64;
         for run in runs {
             let offset = offset_of(run.first_page);
-            let end = offset + run.pages as usize * PAGE_BYTES;
             match run.content {
-                Content::Raw(bytes) => {
-                    ram.write_through(offset, bytes);
-                    self.untouched.start = self.untouched.start.max(end);
-                }
-                Content::Zero => self.zero(ram, offset..end),
+                Content::Raw(bytes) => ram.write_through(offset, bytes),
+                Content::Zero => ram.zero_through(offset, run.pages as usize * PAGE_BYTES),
             }
         }
         Ok(())
-    }
-
-    /// Zeroes `bytes` in an initial sync. A search for touched RAM passes many runs, so they share its result.
-    fn zero(&mut self, ram: &mut impl Ram, bytes: Range<usize>) {
-        if !self.untouched.contains(&bytes.start) {
-            self.untouched = bytes.start..ram.next_touched(bytes.start);
-        }
-        let from = self.untouched.end;
-        if from < bytes.end {
-            ram.zero_through(from, bytes.end - from);
-        }
     }
 
     /// Whether the replica matches a delta base that the primary used.
@@ -260,6 +242,8 @@ fn write(ram: &mut impl Ram, first_page: u64, pages: u32, content: Content<'_>) 
 
 #[cfg(test)]
 mod tests {
+    use std::ops::Range;
+
     use super::*;
     use crate::sys::memory::{MemoryFile, SharedMapping};
 
@@ -298,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn zero_pages_of_a_sync_replace_data_and_leave_untouched_ram_alone() {
+    fn zero_pages_of_a_sync_replace_data() {
         const PAGES: usize = 2048;
         let file = MemoryFile::create("replica", PAGES * PAGE_BYTES).expect("memfd");
         file.reserve().expect("reserve");
@@ -320,8 +304,7 @@ mod tests {
         // A base holds this page.
         ram.copy_in(1030 * PAGE_BYTES, &[7; PAGE_BYTES]);
         send(&mut ram, 0..8, 0);
-        assert_eq!(ram.next_touched(0) / PAGE_BYTES / 512, 2);
-        // The guest fills a page in the range that is known to be untouched, and zeroes it again.
+        // The guest fills a page, and zeroes it again.
         send(&mut ram, 9..10, 7);
         send(&mut ram, 8..12, 0);
         send(&mut ram, 1020..1040, 0);

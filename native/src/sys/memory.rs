@@ -2,6 +2,8 @@
 //!
 //! Guest RAM is a memfd that the engine creates and QEMU inherits. It has no file system name that other processes could
 //! open. The kernel frees it when both processes have exited.
+//!
+//! Only a read shows what a page contains. `SEEK_DATA` and mincore(2) can report a hole while Linux migrates a page with data.
 
 use std::arch::asm;
 use std::io;
@@ -9,15 +11,13 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::ptr::NonNull;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use rustix::fs::{FallocateFlags, MemfdFlags, SeekFrom};
+use rustix::fs::{FallocateFlags, MemfdFlags};
 use rustix::mm::{MapFlags, ProtFlags};
 
 use crate::limits::PAGE_BYTES;
 
 /// The least size of a bulk copy, for which one more system call costs nothing.
 const BULK_BYTES: usize = 1 << 20;
-/// The kernel searches this much untouched RAM for data in a few milliseconds.
-const SEARCH_BYTES: usize = 512 << 20;
 /// The piece of a range that is checked for zeros. It stays in the CPU's cache.
 static ZEROS: [u8; 16 * PAGE_BYTES] = [0; 16 * PAGE_BYTES];
 
@@ -149,7 +149,7 @@ impl SharedMapping {
         // A fault on an untouched page clears it first, which costs ten times as much as pread(2).
         if into.len() >= BULK_BYTES
             && !self.is_resident(offset)
-            && (self.copy_untouched(offset, into) || self.read_through(offset, into))
+            && self.read_through(offset, into)
         {
             return;
         }
@@ -175,19 +175,6 @@ impl SharedMapping {
         let result =
             unsafe { libc::mincore(self.start.as_ptr().add(page).cast(), 1, &raw mut state) };
         result != 0 || state & 1 == 1
-    }
-
-    /// Copies a range that holds data at most in its last page, at half the cost of pread(2). Returns false for any other.
-    fn copy_untouched(&self, offset: usize, into: &mut [u8]) -> bool {
-        let (head, last_page) = into.split_at_mut(into.len() - PAGE_BYTES);
-        let end = offset + head.len();
-        // This touches the page, which ends the search.
-        self.copy_out(end, last_page);
-        let is_untouched = self.seek_data(offset) >= end;
-        if is_untouched {
-            head.fill(0);
-        }
-        is_untouched
     }
 
     /// Copies with pread(2), which leaves untouched pages as they are. Returns false unless it has filled `into`.
@@ -255,24 +242,6 @@ impl SharedMapping {
             if !self.read_through(from, found) || found != zeros {
                 self.write_through(from, zeros);
             }
-        }
-    }
-
-    /// The first offset from `offset` on that may hold data. The kernel skips pages that are allocated but untouched, and
-    /// stops at those that are swapped out.
-    pub fn next_touched(&self, offset: usize) -> usize {
-        // lseek(2) takes no limit, so a touched page ends the search.
-        if offset + SEARCH_BYTES < self.bytes() {
-            self.copy_out(offset + SEARCH_BYTES, std::hint::black_box(&mut [0]));
-        }
-        self.seek_data(offset)
-    }
-
-    fn seek_data(&self, offset: usize) -> usize {
-        match rustix::fs::seek(&self.file, SeekFrom::Data(offset as u64)) {
-            Ok(found) => usize::try_from(found).unwrap_or(offset),
-            Err(rustix::io::Errno::NXIO) => self.bytes(),
-            Err(_) => offset,
         }
     }
 

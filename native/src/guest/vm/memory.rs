@@ -34,11 +34,6 @@ pub trait Ram {
     fn zero_through(&mut self, offset: usize, bytes: usize) {
         self.zero(offset, bytes);
     }
-
-    /// The first offset from `offset` on that may hold data. RAM before it is zero.
-    fn next_touched(&self, offset: usize) -> usize {
-        offset
-    }
 }
 
 impl Ram for SharedMapping {
@@ -64,10 +59,6 @@ impl Ram for SharedMapping {
 
     fn zero_through(&mut self, offset: usize, bytes: usize) {
         Self::zero_through(self, offset, bytes);
-    }
-
-    fn next_touched(&self, offset: usize) -> usize {
-        Self::next_touched(self, offset)
     }
 }
 

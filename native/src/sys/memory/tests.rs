@@ -57,15 +57,6 @@ fn a_bulk_read_finds_a_single_byte_in_untouched_ram() {
 }
 
 #[test]
-fn the_search_for_data_is_bounded() {
-    let file = MemoryFile::create("test", 2 * SEARCH_BYTES).expect("memfd");
-    let mapping = SharedMapping::new(&file).expect("map");
-    assert_eq!(mapping.next_touched(0), SEARCH_BYTES);
-    let late = SEARCH_BYTES + 4 * BULK_BYTES;
-    assert_eq!(mapping.next_touched(late), 2 * SEARCH_BYTES);
-}
-
-#[test]
 fn failed_pwrite_falls_back_to_mapping() {
     let file = MemoryFile::create("test", 8192).expect("memfd");
     let mut mapping = SharedMapping::new(&file).expect("map");
