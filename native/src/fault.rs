@@ -118,6 +118,10 @@ pub(crate) enum Fault {
     PromoteWithoutFollower,
     /// Promote the follower although a later checkpoint exists.
     StayAhead,
+    /// Let the scrub compare a page whose checkpoint is not acknowledged.
+    ScrubPagesInFlight,
+    /// Report a page that differed only while the guest ran.
+    ReportSuspects,
 }
 
 #[cfg(test)]

@@ -50,6 +50,8 @@ pub struct Sizes {
     pub assembly_bytes: usize,
     /// Consecutive slow acks after which the link counts as distant.
     pub distant_acks: u32,
+    /// Pages in one request of the scrub.
+    pub scrub_pages: usize,
 }
 
 impl Sizes {
@@ -61,6 +63,7 @@ impl Sizes {
         initial_sync_chunk_pages: INITIAL_SYNC_CHUNK_PAGES,
         assembly_bytes: STAGING_RETAINED_BYTES,
         distant_acks: 32,
+        scrub_pages: crate::wire::limits::MAX_SCRUB_PAGES,
     };
 
     /// Returns the sizes for a guest with `pages` pages of RAM.

@@ -214,6 +214,11 @@ export class EngineClient {
     await this.#ask({ command: 'accept-peers' }, emptyReply, limits.engine_command_ms);
   }
 
+  /** Starts a new pass of the scrub. A rate of 0 means no limit. */
+  async scrub(bytes_per_s: number): Promise<void> {
+    await this.#ask({ command: 'scrub', bytes_per_s }, emptyReply, limits.engine_command_ms);
+  }
+
   async resetGuest(): Promise<void> {
     await this.#ask({ command: 'reset-guest' }, emptyReply, limits.engine_command_ms);
   }

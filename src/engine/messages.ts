@@ -188,6 +188,17 @@ export const engineStatus = v.object({
     ),
     null,
   ),
+  /** The comparison of RAM. Present on a protected primary, except on Xen and with a node of release 0.5.0. */
+  scrub: v.optional(
+    v.object({
+      pages: count,
+      compared_pages: count,
+      commanded: v.boolean(),
+      pass_ended_ms: v.nullable(count),
+    }),
+  ),
+  /** Wrong pages of a replica that this engine has found. Absent for an engine of release 0.5.0. */
+  ram_mismatches: v.optional(count),
   /** The nodes that get no replica because of `max_delay`. Absent if there are none. */
   avoided_peers: v.optional(v.array(v.string())),
   /** The current sizes and media. Absent if the guest has no drives, and for an engine of release 0.2.0. */
@@ -297,6 +308,7 @@ export const engineRequest = v.variant('command', [
   v.strictObject(command('announce')),
   v.strictObject(command('avoid-peer')),
   v.strictObject(command('accept-peers')),
+  v.strictObject({ ...command('scrub'), bytes_per_s: count }),
   v.strictObject(command('check-disk-locks')),
   v.strictObject({ ...command('resize-disk'), name: v.string(), bytes: count }),
   v.strictObject({

@@ -4,12 +4,14 @@ mod compare;
 mod event;
 mod reply;
 mod request;
+mod scrub;
 mod status;
 
 pub use compare::{CompareStatus, FollowerState};
 pub use event::{Event, EventLine};
 pub use reply::{DemoteOutcome, ErrorBody, ErrorCode, OkBody, Outcome, Reply};
 pub use request::{BadRequest, Command, PromoteMode, Request};
+pub use scrub::ScrubStatus;
 pub use status::{
     Accel, CrashKind, EngineInfo, GuestState, PauseParts, PausedFor, Peer, PromotionTimes,
     Quantiles, RdmaStatus, Role, State, Status, SyncProgress, Totals, Tracker, Transport,

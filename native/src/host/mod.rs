@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 pub use self::hypervisor::HostedVm;
+use crate::checkpoint::ScrubPace;
 use crate::clock::HostClock;
 use crate::compare::Unmatched;
 use crate::definition::Registry;
@@ -166,6 +167,20 @@ impl<G: HostedVm> Ports for Host<G> {
 
     fn request_agent_shutdown(&self) {
         self.agent.borrow_mut().request_shutdown(Instant::now());
+    }
+
+    /// An invalid variable only causes a warning, because the guest needs this engine.
+    fn scrub_pace(&self) -> ScrubPace {
+        let name = ScrubPace::VARIABLE;
+        if let Ok(text) = std::env::var(name) {
+            if let Some(pace) = ScrubPace::parse(&text) {
+                return pace;
+            }
+            tracing::warn!("ignoring {name}={text}: give a whole number of MiB/s from 0 to 65535");
+        }
+        ScrubPace::Shared {
+            host_pages: crate::sys::memory::host_pages(),
+        }
     }
 
     fn flush_bridge_fdb(&self, bridge: &str) -> io::Result<()> {

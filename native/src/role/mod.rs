@@ -13,6 +13,7 @@ pub mod host_clocks;
 pub mod ingress_buffer;
 mod ports;
 mod primary;
+mod ram_hasher;
 mod reconfigure;
 mod refusals;
 pub mod replica;
@@ -180,7 +181,7 @@ impl<P: Ports> Engine<P> {
             match role_status.role {
                 Role::Secondary => {
                     (status.encoding, status.paused_for, status.crash) = (None, None, None);
-                    (status.suspend, status.compare) = (None, None);
+                    (status.suspend, status.compare, status.scrub) = (None, None, None);
                     status.avoided_peers.clear();
                 }
                 Role::Primary => (status.swap_generation, status.follower) = (None, None),
@@ -266,6 +267,22 @@ impl<P: Ports> Engine<P> {
                 (status.last_error, status.last_error_cause) = (Some(message), cause);
             });
         }
+    }
+
+    /// Logs and counts `pages` wrong pages of the replica.
+    fn report_mismatch(&self, first_page: u64, pages: usize) {
+        let mut tracker = None;
+        self.shared_status.update(|status| {
+            status.ram_mismatches += pages as u64;
+            tracker = Some(status.tracker);
+        });
+        let tracker = tracker.map(tracing::field::debug);
+        tracing::error!(
+            first_page,
+            pages,
+            tracker,
+            "the replica's RAM differed from the guest's"
+        );
     }
 
     /// Number of peer connections since the engine started.

@@ -3,6 +3,7 @@
 use std::io;
 
 use super::{BufferSizes, SecondaryBuffers};
+use crate::checkpoint::ScrubPace;
 use crate::clock::Clock;
 use crate::compare::{Reason, Unmatched};
 use crate::guest::{GuestError, Standby, Start, StartingFollower, TestRestore, Vm};
@@ -118,6 +119,9 @@ pub trait Ports {
 
     /// Asks the guest agent to power the guest off. Called only if the machine has the channel.
     fn request_agent_shutdown(&self) {}
+
+    /// How fast a primary compares the replica's RAM with the guest's.
+    fn scrub_pace(&self) -> ScrubPace;
 
     /// Flushes the learned entries from the forwarding database of `bridge`.
     ///

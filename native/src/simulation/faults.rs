@@ -49,6 +49,16 @@ fn detects_release_before_ack() {
 }
 
 #[test]
+fn detects_scrub_of_pages_in_flight() {
+    assert_detected(Fault::ScrubPagesInFlight, &[Invariant::NoFalseAlarm]);
+}
+
+#[test]
+fn detects_report_of_a_page_that_changed_back() {
+    assert_detected(Fault::ReportSuspects, &[Invariant::NoFalseAlarm]);
+}
+
+#[test]
 fn detects_missing_dirty_bits() {
     assert_detected(Fault::SkipDirtyBitmap, &[Disk]);
 }

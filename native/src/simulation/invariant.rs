@@ -14,6 +14,8 @@ pub(super) enum Invariant {
     Disk,
     /// I7: only one copy of the guest runs, and a powered-off guest never resumes.
     NoSplitBrain,
+    /// The scrub reports only pages that are wrong.
+    NoFalseAlarm,
     /// After all faults are repaired, protection returns and all output is released.
     Progress,
     /// The engine has not failed.

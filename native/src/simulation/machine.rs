@@ -208,6 +208,9 @@ impl Machine {
                 }
             }
         });
+        if world.oracle.borrow().planted.contains(&page) {
+            return;
+        }
         let target = &mut self.ram[page * PAGE_BYTES + from..][..bytes];
         target.fill(value);
         if bytes >= 8 && value == 2 {

@@ -18,7 +18,7 @@ use super::network::SimulatedTransport;
 use super::oracle::{Promotable, ReplicaReport};
 use super::world::{VirtualClock, World};
 use crate::alive::Alive;
-use crate::checkpoint::{Statistics, SyncMode};
+use crate::checkpoint::{ScrubPace, Statistics, SyncMode};
 use crate::compare::Unmatched;
 use crate::control::{
     Command, ControlOutput, MockControl, PendingCommand, Role as ShownRole, SharedStatus, State,
@@ -98,6 +98,10 @@ impl Ports for Simulated {
     fn record_drive_change(&self, change: &DriveChange) -> io::Result<()> {
         self.world.media[self.node].replace(medium_after(change));
         Ok(())
+    }
+
+    fn scrub_pace(&self) -> ScrubPace {
+        ScrubPace::Fixed(8 << 20)
     }
 
     fn flush_bridge_fdb(&self, _: &str) -> io::Result<()> {
@@ -216,6 +220,7 @@ impl Node {
                 assembly_bytes: 1 << 12,
                 // A third of the engines always allow a second checkpoint in flight.
                 distant_acks: if staging_pages == 16 { 0 } else { 32 },
+                scrub_pages: 5,
             },
             shared_status,
             events: mock_control.events(),
@@ -258,6 +263,14 @@ impl Node {
     /// How many connections its engine has had.
     pub(super) fn connections(&self) -> u64 {
         self.engine.connections()
+    }
+
+    pub(super) fn ram_mismatches(&self) -> usize {
+        let mut pages = 0;
+        self.engine
+            .shared_status
+            .update(|status| pages = status.ram_mismatches);
+        usize::try_from(pages).expect("a guest has few pages")
     }
 
     /// Runs one engine step. Returns false if the engine has exited.
@@ -375,6 +388,10 @@ impl Node {
         if std::mem::replace(&mut self.unhandled, unhandled) == Some(due) && unhandled.is_some() {
             let message = "an expired deadline was not handled, so the event loop would spin";
             oracle.violated(Invariant::Soundness, message.to_owned());
+        }
+        if self.ram_mismatches() > oracle.planted.len() {
+            let message = "the scrub reported a page that was not planted".to_owned();
+            oracle.violated(Invariant::NoFalseAlarm, message);
         }
         if was_over && primary.builds_replica() {
             let message = "initial sync started for a powered-off guest with no buffered output";

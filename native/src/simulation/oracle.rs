@@ -89,6 +89,8 @@ pub(super) struct Oracle {
     violation: Option<Violation>,
     traced: bool,
     pub(super) tally: Tally,
+    /// The pages that a scenario may corrupt. The guest does not write them, so they stay wrong.
+    pub(super) planted: Vec<usize>,
 }
 
 impl Oracle {
@@ -106,6 +108,7 @@ impl Oracle {
             violation: None,
             traced,
             tally: Tally::default(),
+            planted: Vec::new(),
         }
     }
 
@@ -399,7 +402,9 @@ impl Oracle {
             return self.violated(Invariant::AtomicCheckpoint, message);
         };
         let (expected, _) = self.captures[index].1.ram.as_chunks::<PAGE_BYTES>();
-        let Some(page) = (0..pages.len()).find(|&page| pages[page] != expected[page]) else {
+        let is_wrong =
+            |page: &usize| pages[*page] != expected[*page] && !self.planted.contains(page);
+        let Some(page) = (0..pages.len()).find(is_wrong) else {
             return;
         };
         // Contents from an earlier capture indicate a missed dirty page. Any other contents indicate corruption.

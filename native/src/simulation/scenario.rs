@@ -2,6 +2,7 @@
 
 mod compare;
 mod resync;
+mod scrub;
 mod switchover;
 
 use std::rc::Rc;

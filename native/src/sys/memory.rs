@@ -147,9 +147,7 @@ impl SharedMapping {
     pub fn copy_out(&self, offset: usize, into: &mut [u8]) {
         self.check(offset, into.len());
         // A fault on an untouched page clears it first, which costs ten times as much as pread(2).
-        if into.len() >= BULK_BYTES
-            && !self.is_resident(offset)
-            && self.read_through(offset, into)
+        if into.len() >= BULK_BYTES && !self.is_resident(offset) && self.read_through(offset, into)
         {
             return;
         }
@@ -175,6 +173,28 @@ impl SharedMapping {
         let result =
             unsafe { libc::mincore(self.start.as_ptr().add(page).cast(), 1, &raw mut state) };
         result != 0 || state & 1 == 1
+    }
+
+    /// Like [`SharedMapping::copy_out`], for a slow sweep over all RAM. It maps no page. It starts to swap the following range
+    /// in, so that the next call does not wait for a disk.
+    ///
+    /// # Panics
+    /// If the range lies outside the mapping.
+    pub fn sweep(&self, offset: usize, into: &mut [u8]) {
+        self.check(offset, into.len());
+        if !self.read_through(offset, into) {
+            self.copy_out(offset, into);
+        }
+        let next = offset + into.len();
+        let bytes = into.len().min(self.bytes - next);
+        // SAFETY: the range is in bounds, and this advice changes no contents.
+        let _ = unsafe {
+            rustix::mm::madvise(
+                self.start.as_ptr().add(next).cast(),
+                bytes,
+                rustix::mm::Advice::WillNeed,
+            )
+        };
     }
 
     /// Copies with pread(2), which leaves untouched pages as they are. Returns false unless it has filled `into`.
@@ -318,6 +338,12 @@ impl SharedMapping {
             self.bytes
         );
     }
+}
+
+/// The pages of RAM that this host has, or 0 if that is unknown.
+pub fn host_pages() -> u64 {
+    // SAFETY: sysconf(3) takes no pointer.
+    u64::try_from(unsafe { libc::sysconf(libc::_SC_PHYS_PAGES) }).unwrap_or(0)
 }
 
 static IS_EXITING: AtomicBool = AtomicBool::new(false);

@@ -119,6 +119,10 @@ pub enum FrameKind {
     Matched = 52,
     /// Secondary: no further candidate of this epoch will match. The payload is the reason, as JSON.
     Unmatched = 53,
+    /// Primary: asks for the digests of a range of the replica's pages, between two transactions.
+    ScrubRequest = 60,
+    /// Secondary: those digests, after it has applied all earlier transactions.
+    ScrubDigests = 61,
 }
 
 impl FrameKind {
@@ -201,6 +205,8 @@ impl FrameKind {
             51 => Self::Candidate,
             52 => Self::Matched,
             53 => Self::Unmatched,
+            60 => Self::ScrubRequest,
+            61 => Self::ScrubDigests,
             _ => return None,
         })
     }

@@ -142,6 +142,13 @@ fn connection() -> Vec<u8> {
     }
     // Version 14.
     encoder.control(ControlKind::Addresses, 7, 1, b"contents");
+    encoder.control(
+        ControlKind::ScrubRequest,
+        7,
+        0,
+        &scrub::encode_request(&(5..7)),
+    );
+    encoder.control(ControlKind::ScrubDigests, 7, 0, &scrub::digest(first));
     wire.extend(written(&mut outgoing, &[]));
     wire
 }

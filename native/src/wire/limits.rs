@@ -8,6 +8,8 @@ pub const PROTOCOL_MIN: u16 = 11;
 pub const PROTOCOL_TPM: u16 = 13;
 /// The oldest protocol version that has compare mode.
 pub const PROTOCOL_COMPARE: u16 = 13;
+/// The oldest protocol version that has the scrub.
+pub const PROTOCOL_SCRUB: u16 = 14;
 /// The newest protocol version that this engine supports.
 pub const PROTOCOL_MAX: u16 = 14;
 /// Size of a guest page, in bytes.
@@ -20,6 +22,8 @@ pub const MAX_PAYLOAD: usize = (1 << 20) + (64 << 10);
 pub const MAX_FRAME_BYTES: usize = HEADER_BYTES + MAX_PAYLOAD;
 /// Maximum number of nonzero pages in a frame. Zero pages carry no data and do not count.
 pub const MAX_RAW_PAGES_PER_FRAME: usize = 256;
+/// Maximum number of pages in a `ScrubRequest`. Each engine hashes them in one step, which delays its other work.
+pub const MAX_SCRUB_PAGES: usize = 64;
 /// Maximum number of runs in a frame.
 pub const MAX_RUNS_PER_FRAME: usize = 1024;
 /// Maximum size in bytes of a transaction's single `Deltas` payload. Pages that do not fit are sent whole.

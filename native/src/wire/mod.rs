@@ -31,6 +31,7 @@
 //!    │ Input*                     copies of inbound packets  │
 //!    │ DiskChanges*               the change record          │
 //!    │ Addresses*                 the guest's MAC addresses  │
+//!    │ ScrubRequest / ScrubDigests  comparison of RAM        │
 //!    │ Handover / HandoverAck     planned switchover         │
 //!    │ End / EndAck               the guest powered off      │
 //!    │              OutdateNotice the replica is outdated    │
@@ -80,7 +81,7 @@
 //! | 11 | `DiskMarks`, `DiskBegin`, `DiskCopy`, `DiskCopied`, `DiskStored` |
 //! | 12 | version negotiation; only the guest-visible part of the fingerprint must match; `DefinitionRequest`, `Definition`, `BootFileRequest`, `BootFile` (`link/transfer.rs`) |
 //! | 13 | discard entries in `DiskWrites`; `DriveChange`, `DriveChangeResult`, `DriveChangeCommit`, `DriveChangeCancel` (`role/primary/drive_change.rs`); `DiskChanges` (`disk/changes/record.rs`); `Follow`, `Candidate`, `Matched`, `Unmatched` (`compare.rs`); the machine may have a TPM |
-//! | 14 | `Addresses` (`addresses.rs`) |
+//! | 14 | `Addresses` (`addresses.rs`); `ScrubRequest`, `ScrubDigests` (`scrub.rs`) |
 
 pub mod addresses;
 pub mod compare;
@@ -103,6 +104,7 @@ mod page_frame;
 pub mod pages;
 mod patch;
 pub mod reader;
+pub mod scrub;
 pub mod session;
 mod tally;
 pub mod transaction;

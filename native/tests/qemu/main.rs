@@ -53,6 +53,7 @@ mod resize;
 mod resync;
 mod role_reversal;
 mod same_machine;
+mod scrub;
 mod sparse_disks;
 mod storage_backends;
 mod suspend;

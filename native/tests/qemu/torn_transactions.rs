@@ -90,6 +90,8 @@ fn delta_base_mismatch_discards_and_rebuilds_the_replica() {
         traffic.wait_progress(20);
         let busy = before.differing_pages(&Ram::of(&second));
         assert!(!busy.is_empty(), "the guest writes");
+        let (mut first, mut second) = (first, second);
+        (first.expects_mismatch, second.expects_mismatch) = (true, true);
         for page in busy {
             Ram::corrupt(&second, page);
         }
@@ -99,6 +101,7 @@ fn delta_base_mismatch_discards_and_rebuilds_the_replica() {
         });
         traffic.wait_progress(50);
         first.wait_state("protected");
+        assert_eq!(second.status()["ram_mismatches"], 1);
         first.kill();
         second.promote("hot", 2).expect("the new replica is whole");
         traffic.wait_progress(50);

@@ -5,6 +5,7 @@ use std::io;
 use std::marker::PhantomData;
 use std::rc::Rc;
 
+use kemari_engine::checkpoint::ScrubPace;
 use kemari_engine::guest::{GuestError, Start, TestRestore};
 use kemari_engine::link::Dial;
 use kemari_engine::release::Device;
@@ -105,6 +106,10 @@ impl<T: Device, D: Dial<Wire>> Ports for MockPorts<T, D> {
     ) -> Result<NoStandby, GuestError> {
         Ok(NoStandby)
     }
+    fn scrub_pace(&self) -> ScrubPace {
+        ScrubPace::Fixed(0)
+    }
+
     fn flush_bridge_fdb(&self, _: &str) -> io::Result<()> {
         Ok(())
     }

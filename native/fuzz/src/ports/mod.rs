@@ -252,6 +252,7 @@ where
             assembly_bytes: 1 << 12,
             // The primary's oracle awaits one ack at a time. The simulator covers two.
             distant_acks: u32::MAX,
+            scrub_pages: 4,
         },
         shared_status: SharedStatus::new(first_status(&spec, id, &platform, 1), Alive::default()),
         events: EventSender::discarding().expect("create the event sender"),

@@ -60,6 +60,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let refuse = refuse.to_payload().expect("encode the payload");
     let moved = [
         replica(),
+        input(FrameKind::ScrubDigests, &[7; 32]),
         epoch(),
         event(INBOUND_PACKET, 0),
         event(WRITE, 3),

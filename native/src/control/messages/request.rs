@@ -135,6 +135,11 @@ pub enum Command {
     AcceptPeers {},
     /// Announce the guest on its networks, as a promotion does.
     Announce {},
+    /// Start a new pass of the scrub. The status shows its progress.
+    Scrub {
+        /// The rate of that pass. 0 means no limit.
+        bytes_per_s: u64,
+    },
     /// Grow a disk. The reply follows when both hosts have the new size.
     ResizeDisk {
         /// The target name of the disk.

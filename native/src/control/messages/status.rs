@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::compare::{CompareStatus, FollowerState};
+use super::scrub::ScrubStatus;
 use crate::checkpoint::{Delays, EncodingName, Tuning};
 use crate::disk::JournalStatus;
 use crate::guest::Suspend;
@@ -387,6 +388,12 @@ pub struct Status {
     /// Cumulative counters.
     #[serde(default)]
     pub totals: Totals,
+    /// Present on a protected primary, unless its secondary or its hypervisor lacks the scrub.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scrub: Option<ScrubStatus>,
+    /// Wrong pages of a replica that this engine has found since its start.
+    #[serde(default)]
+    pub ram_mismatches: u64,
     /// The nodes that get no replica because of `avoid-peer`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub avoided_peers: Vec<String>,
@@ -473,6 +480,8 @@ impl Status {
             half_copies: false,
             crash: None,
             totals: Totals::default(),
+            scrub: None,
+            ram_mismatches: 0,
             avoided_peers: Vec::new(),
             drives: Vec::new(),
             ports: Vec::new(),

@@ -19,6 +19,11 @@ pub trait Ram {
     /// Panics if the range lies outside RAM, like the other methods.
     fn copy_out(&self, offset: usize, into: &mut [u8]);
 
+    /// Like [`Ram::copy_out`], for a slow sweep over all RAM.
+    fn sweep(&self, offset: usize, into: &mut [u8]) {
+        self.copy_out(offset, into);
+    }
+
     /// Copies `from` to `offset`.
     fn copy_in(&mut self, offset: usize, from: &[u8]);
 
@@ -43,6 +48,10 @@ impl Ram for SharedMapping {
 
     fn copy_out(&self, offset: usize, into: &mut [u8]) {
         Self::copy_out(self, offset, into);
+    }
+
+    fn sweep(&self, offset: usize, into: &mut [u8]) {
+        Self::sweep(self, offset, into);
     }
 
     fn copy_in(&mut self, offset: usize, from: &[u8]) {
@@ -70,6 +79,9 @@ pub type ProgressCallback<'a> = dyn FnMut(&Receive<'_>) -> ControlFlow<()> + 'a;
 pub trait Memory {
     /// Guest RAM.
     type Ram: Ram;
+
+    /// Whether the scrub can compare this RAM with a replica's.
+    const HAS_SCRUB: bool = true;
 
     /// Pages of RAM.
     fn pages(&self) -> usize;

@@ -119,6 +119,7 @@ impl<P: Ports> Primary<P> {
             Command::AvoidPeer {} => self.avoid_peer(engine, reply),
             Command::AcceptPeers {} => self.accept_peers(reply),
             Command::Announce {} => self.announce(reply),
+            Command::Scrub { bytes_per_s } => self.start_scrub(engine, bytes_per_s, reply),
             Command::ResizeDisk { name, bytes } => self.resize_disk(engine, &name, bytes, reply),
             Command::ChangeMedium { name, path, force } => {
                 self.change_drive(engine, (&name, DriveAction::for_medium(path), force), reply);
@@ -194,6 +195,16 @@ impl<P: Ports> Primary<P> {
         self.peer.avoid(engine.now());
         self.peer.abandon_dial();
         self.close_link(engine, None);
+        self.publish_status(engine);
+        reply.ok(OkBody::Empty);
+    }
+
+    fn start_scrub(&mut self, engine: &Engine<P>, bytes_per_s: u64, reply: ReplyHandle) {
+        if !self.may_scrub() {
+            let why = "the guest has no replica whose RAM can be compared: see kemari status";
+            return reply.error(ErrorCode::WrongRole, why);
+        }
+        self.scrub.command(bytes_per_s, engine.now());
         self.publish_status(engine);
         reply.ok(OkBody::Empty);
     }

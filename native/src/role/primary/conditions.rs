@@ -10,9 +10,10 @@ use crate::checkpoint::{Commit, SyncMode};
 use crate::control::{Role, State};
 use crate::disk::Storage;
 use crate::fault::{Fault, is_injected};
-use crate::guest::Devices;
+use crate::guest::{Devices, Memory};
 use crate::limits::HEARTBEAT;
 use crate::link::Link;
+use crate::wire::limits::PROTOCOL_SCRUB;
 
 impl<P: Ports> Primary<P> {
     /// The current role and state.
@@ -73,6 +74,22 @@ impl<P: Ports> Primary<P> {
             && lifecycle.crash().is_none()
             && !lifecycle.is_demoting()
             && !self.drive_changes.is_active()
+    }
+
+    /// A switchover or a power-off ends the scrub, because the secondary's RAM then stops being a replica.
+    pub(super) fn may_scrub(&self) -> bool {
+        P::Vm::HAS_SCRUB
+            && self.is_protected()
+            && !self.guest.lifecycle.is_demoting()
+            && !self.guest.lifecycle.is_halted()
+            && self
+                .peer
+                .link()
+                .is_some_and(|link| link.protocol() >= PROTOCOL_SCRUB)
+    }
+
+    pub(super) fn scrub_due(&self) -> Option<Instant> {
+        self.scrub.due().filter(|_| self.may_scrub())
     }
 
     /// Whether the next checkpoint must halt the guest for a demotion.
@@ -196,6 +213,7 @@ impl<P: Ports> Primary<P> {
             sync.and_then(InitialSync::throttle_due),
             self.checkpoint_due(),
             self.comparison.deadline(),
+            self.scrub_due(),
             bound.and(self.idle.scan_due(&guest.policy)),
             guest.policy.full_at().filter(|_| has_age_limit),
             demotion.map(Demotion::due),

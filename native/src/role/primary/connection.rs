@@ -74,7 +74,7 @@ impl<P: Ports> Primary<P> {
 
     /// Whether the pending and dirty pages are all that the secondary lacks. See `peer/base.rs`.
     fn has_base(&mut self, engine: &mut Engine<P>, welcome: &Welcome) -> Result<bool, Failure> {
-        if !self.peer.take_base(engine, welcome) {
+        if !self.peer.take_base(engine, welcome) || self.scrub.distrusts_base() {
             return Ok(false);
         }
         // The scan shows whether dirty tracking has failed since the last checkpoint.
@@ -109,6 +109,7 @@ impl<P: Ports> Primary<P> {
         );
         self.output.forget_peer_disks();
         self.peer.begin_replica(welcome.engine_id);
+        self.scrub.begin_replica();
         self.guest.lifecycle.begin_initial_sync();
         self.sync_rejection = None;
         self.initial_sync = Some(InitialSync::new(
@@ -171,6 +172,11 @@ impl<P: Ports> Primary<P> {
                         sync.add_dirty_bitmap(self.guest.disks(), marked)
                     });
                     require(is_added, "no disk resync is waiting for a bitmap")?;
+                }
+                FrameKind::ScrubDigests => {
+                    let (ram, is_owed) = (self.guest.vm.ram(), |page| self.capture.is_owed(page));
+                    let is_expected = self.scrub.compare(engine, ram, frame.payload, is_owed);
+                    require(is_expected, "those digests were not requested")?;
                 }
                 FrameKind::DiskCopied => self.guest.disks().confirm(),
                 FrameKind::TrialResult => {
@@ -318,6 +324,7 @@ impl<P: Ports> Primary<P> {
             self.peer.forget_replica();
         }
         self.comparison.lose_link();
+        self.scrub.lose_link();
         // Prefetched disk batches must not reach the next secondary, which counts the batches that it receives.
         self.guest.disks().end_sending();
         engine.publish_peer(false, None, None);

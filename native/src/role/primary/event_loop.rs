@@ -68,6 +68,13 @@ impl<P: Ports> Primary<P> {
         if self.is_checkpoint_due(engine) {
             self.attempt(engine, Self::checkpoint)?;
         }
+        // The request follows the checkpoint, so that the secondary sends its ack first.
+        if self.scrub_due().is_some_and(|due| engine.now() >= due) {
+            self.scrub
+                .request(engine, &mut self.peer, self.guest.generation());
+            self.peer.flush(self.capture.staged());
+            self.settle(engine, Ok(()))?;
+        }
         // Lift the throttle if the initial sync ended in this iteration.
         let mut reasons = self.guest.reasons();
         reasons.for_throttle = self.throttles(engine.now());

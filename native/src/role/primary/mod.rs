@@ -37,6 +37,7 @@ mod initial_sync;
 mod output_commit;
 mod pause_log;
 mod peer;
+mod scrub;
 mod startup;
 mod switchover;
 
@@ -55,6 +56,7 @@ use self::output_commit::{Mode, OutputCommit};
 use self::pause_log::PauseLog;
 use self::peer::Peer;
 pub use self::peer::PeerReplica;
+use self::scrub::Scrub;
 pub use self::startup::PrimaryInit;
 use self::switchover::demotion::Demotion;
 pub use self::switchover::role_reversal::RetainedReplica;
@@ -78,6 +80,7 @@ pub struct Primary<P: Ports> {
     peer: Peer<P>,
     ingress: Ingress,
     idle: IdleDetector,
+    scrub: Scrub,
     comparison: Comparison,
     initial_sync: Option<InitialSync>,
     /// Why the secondary rejected the initial sync. It outlives the link, until the failure is handled.
@@ -104,6 +107,7 @@ impl<P: Ports> Primary<P> {
             capture: &mut self.capture,
             ingress: &mut self.ingress,
             idle: &mut self.idle,
+            scrub: &mut self.scrub,
         }
     }
 
@@ -179,6 +183,7 @@ impl<P: Ports> Primary<P> {
                 .status(engine.tuning.sync_mode)
                 .filter(|_| role == Role::Primary);
             status.sync_progress = progress;
+            status.scrub = self.may_scrub().then(|| self.scrub.status());
             status.avoided_peers = self.peer.avoided().cloned().collect();
             status.paused_for = paused_for;
             status.checkpoint_bound =

@@ -2,9 +2,10 @@
 
 use super::{
     Capture, Comparison, DiskHealth, DriveChanges, Engine, Execution, IdleDetector, Ingress, Mode,
-    OutputCommit, PauseLog, Peer, PeerReplica, Ports, Primary,
+    OutputCommit, PauseLog, Peer, PeerReplica, Ports, Primary, Scrub,
 };
 use crate::checkpoint::PausedShare;
+use crate::guest::Memory;
 use crate::output_buffer::PacketLog;
 use crate::release::Solo;
 use crate::role::buffers::PrimaryBuffers;
@@ -104,6 +105,7 @@ impl<P: Ports> Primary<P> {
         guest.begin_generation(generation);
         engine.publish_guest(&guest.vm);
         Self {
+            scrub: Scrub::new(guest.vm.pages(), engine.ports.scrub_pace(), now),
             guest,
             output,
             capture: Capture::new(capture, engine.tuning.compression),

@@ -60,6 +60,7 @@ impl<P: Ports> Secondary<P> {
             | Command::AvoidPeer {}
             | Command::AcceptPeers {}
             | Command::Announce {}
+            | Command::Scrub { .. }
             | Command::ResizeDisk { .. }
             | Command::ChangeMedium { .. }
             | Command::EndGuest {}

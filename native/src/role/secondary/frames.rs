@@ -13,7 +13,8 @@ use crate::report::ReasonCode;
 use crate::role::host_clocks::Arrival;
 use crate::role::replica::ReplicaState;
 use crate::wire::disk_copies::decode_copies;
-use crate::wire::{ControlKind, FrameKind, Header, Step, TrialResult, addresses};
+use crate::wire::scrub::decode_request;
+use crate::wire::{Committed, ControlKind, FrameKind, Header, Step, TrialResult, addresses};
 
 /// Rejects frames that are invalid in this state. After a switchover, the old primary cannot send guest state. An
 /// initial sync cannot use an older generation than the connection's.
@@ -167,6 +168,13 @@ impl<P: Ports> Secondary<P> {
                     LinkError::unexpected(header.kind, "its list of addresses is invalid");
                 (engine.egress).set_addresses(&addresses::decode(frame.payload).ok_or(invalid)?);
             }
+            FrameKind::ScrubRequest if self.replica.is_complete() => {
+                let pages = decode_request(frame.payload, self.guest.pages())
+                    .ok_or(LinkError::unexpected(header.kind, "its range is invalid"))?;
+                let digests: Vec<_> = self.hasher.digests(self.guest.ram(), &pages).collect();
+                let (kind, payload) = (ControlKind::ScrubDigests, digests.as_flattened());
+                (self.peer).send(|encoder| encoder.control(kind, header.generation, 0, payload))?;
+            }
             FrameKind::TrialState => {
                 let limit = engine.sizes.device_state_bytes;
                 self.test_restore.append_state(frame.payload, limit)?;
@@ -258,6 +266,9 @@ impl<P: Ports> Secondary<P> {
         let acknowledgement = match transaction.acknowledgement(holds) {
             Ok(acknowledgement) => acknowledgement,
             Err(base) => {
+                if let Committed::Page { page, .. } = base {
+                    engine.report_mismatch(page, 1);
+                }
                 self.assembly.reject();
                 self.discard_replica();
                 return Err(LinkError::BaseMismatch { base });

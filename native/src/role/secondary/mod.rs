@@ -37,6 +37,7 @@ use self::role_reversal::{RoleReversal, Tracking};
 use self::test_restore::TestRestoreStage;
 use super::buffers::PrimaryBuffers;
 use super::ingress_buffer::IngressBuffer;
+use super::ram_hasher::RamHasher;
 use super::refusals::Refusals;
 use super::replica::{Replica, ReplicaState};
 use super::{
@@ -57,6 +58,7 @@ pub struct Secondary<P: Ports> {
     fingerprint: Fingerprint,
     assembly: Assembler,
     replica: Replica,
+    hasher: RamHasher,
     peer: Peer<P>,
     test_restore: TestRestoreStage<P::TestRestore>,
     receiving_since: Instant,
@@ -150,6 +152,7 @@ impl<P: Ports> Secondary<P> {
             guest,
             fingerprint,
             replica: Replica::default(),
+            hasher: RamHasher::default(),
             peer: Peer { connection: None },
             test_restore: TestRestoreStage::Absent,
             receiving_since: now,

@@ -66,6 +66,13 @@ impl Ram for MachineRam {
         into.copy_from_slice(&self.0.borrow().ram[offset..offset + into.len()]);
     }
 
+    /// A running guest sometimes changes a page just before the read and changes it back. A tracker need not report that.
+    fn sweep(&self, offset: usize, into: &mut [u8]) {
+        self.copy_out(offset, into);
+        let machine = self.0.borrow();
+        into[0] ^= u8::from(machine.running && machine.chain.is_multiple_of(4));
+    }
+
     fn copy_in(&mut self, offset: usize, from: &[u8]) {
         self.write(offset, from.len(), |target| target.copy_from_slice(from));
     }

@@ -26,7 +26,7 @@ impl Scenario {
         Ok(())
     }
 
-    fn await_state(&mut self, wanted: State) -> Result<(), Violation> {
+    pub(super) fn await_state(&mut self, wanted: State) -> Result<(), Violation> {
         for _ in 0..ROUNDS_MAX {
             if (self.cluster.primary()).is_some_and(|(_, state)| state == wanted) {
                 break;
@@ -37,13 +37,13 @@ impl Scenario {
         Ok(())
     }
 
-    fn reconnect_until(&mut self, wanted: State) -> Result<(), Violation> {
+    pub(super) fn reconnect_until(&mut self, wanted: State) -> Result<(), Violation> {
         self.world.network.borrow_mut().heal();
         self.await_state(wanted)
     }
 
     /// Partitions the network at a random point of the transfer.
-    fn interrupt_link(&mut self) {
+    pub(super) fn interrupt_link(&mut self) {
         for _ in 0..self.world.below(12) {
             self.run_guests();
             self.cluster.step(self.world.below(self.world.nodes));

@@ -73,6 +73,10 @@ pub enum ControlKind {
     Matched,
     /// See [`FrameKind::Unmatched`].
     Unmatched,
+    /// See [`FrameKind::ScrubRequest`].
+    ScrubRequest,
+    /// See [`FrameKind::ScrubDigests`].
+    ScrubDigests,
 }
 
 impl ControlKind {
@@ -112,6 +116,8 @@ impl ControlKind {
             Self::Candidate => FrameKind::Candidate,
             Self::Matched => FrameKind::Matched,
             Self::Unmatched => FrameKind::Unmatched,
+            Self::ScrubRequest => FrameKind::ScrubRequest,
+            Self::ScrubDigests => FrameKind::ScrubDigests,
         }
     }
 }

@@ -22,7 +22,11 @@ fn header_round_trips_for_every_kind() {
         })
         .collect();
     // Kind 11 (`Cancel`) is retired.
-    let wanted = (1..=38).filter(|&n| n != 11).chain(43..=48).chain(50..=53);
+    let wanted = (1..=38)
+        .filter(|&n| n != 11)
+        .chain(43..=48)
+        .chain(50..=53)
+        .chain(60..=61);
     assert_eq!(numbers, wanted.collect::<Vec<_>>());
 }
 

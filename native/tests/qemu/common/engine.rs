@@ -9,6 +9,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
+use kemari_engine::checkpoint::ScrubPace;
 use kemari_engine::sys::process::spawn_bound;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -102,6 +103,15 @@ pub fn plain(mut spec: Value) -> Value {
     spec
 }
 
+/// In MiB/s. A pass over the small guest takes a few seconds. KVM usually means the slow host VM.
+fn scrub_rate(spec: &Value) -> &'static str {
+    if kvm::required_vcpus(spec).is_some() {
+        "8"
+    } else {
+        "64"
+    }
+}
+
 /// An error reply to a control command.
 #[derive(Debug, PartialEq, Eq)]
 pub struct CommandError {
@@ -121,6 +131,8 @@ pub struct Engine {
     events: Arc<Mutex<Vec<Value>>>,
     /// The guest's vCPU count, if the guest must run under KVM.
     kvm_vcpus: Option<usize>,
+    /// The test has corrupted RAM. Otherwise, a mismatch fails it.
+    pub expects_mismatch: bool,
 }
 
 impl Engine {
@@ -158,6 +170,7 @@ impl Engine {
         command
             .arg("--spec")
             .arg(&file)
+            .env(ScrubPace::VARIABLE, scrub_rate(spec))
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(stderr.expect("log"));
@@ -169,6 +182,7 @@ impl Engine {
             console: path(&spec["machine"]["console_log"]),
             events: Arc::default(),
             kvm_vcpus: kvm::required_vcpus(spec),
+            expects_mismatch: false,
         }
     }
 
@@ -272,6 +286,16 @@ impl Engine {
         })
     }
 
+    /// Runs one pass of the scrub. Returns the number of wrong pages that this engine has found since its start.
+    pub fn verify_memory(&self) -> u64 {
+        self.command(json!({"command": "scrub", "bytes_per_s": 0}))
+            .expect("scrub");
+        let status = self.wait_status("the pass ends", |status| {
+            status["scrub"]["commanded"] == false
+        });
+        status["ram_mismatches"].as_u64().expect("a count")
+    }
+
     pub fn qemu_pid(&self) -> u32 {
         let pid = self.status()["qemu_pid"].as_u64().expect("a QEMU");
         u32::try_from(pid).expect("a process id")
@@ -372,6 +396,9 @@ impl Drop for Engine {
                     println!("{line}");
                 }
             }
+        } else if !self.expects_mismatch {
+            let found = self.lines_with("the replica's RAM differed from the guest's");
+            assert!(found.is_empty(), "{}: {found:?}", self.name);
         }
     }
 }

@@ -17,6 +17,8 @@ use crate::sys::xen::LogRead;
 impl Memory for Guest {
     type Ram = Replica;
 
+    const HAS_SCRUB: bool = false;
+
     fn pages(&self) -> usize {
         self.layout.pages()
     }

@@ -113,6 +113,7 @@ impl<P: Ports> Checkpoints<'_, P> {
         // The checkpoint has the pending pages and those dirtied since the last scan.
         let collected = self.collect(engine);
         self.capture.captured.union_with(&self.capture.pending);
+        self.add_wrong_pages();
         let pages = self.capture.captured.count();
         self.capture.last_pages = pages;
         pause.stopwatch.lap(Part::Scan, engine.now());
@@ -139,6 +140,7 @@ impl<P: Ports> Checkpoints<'_, P> {
         pause.stopwatch.lap(Part::Copy, engine.now());
         // Resume the guest before encoding and sending the staged pages.
         self.end_capture(engine, resumes, &pause)?;
+        self.scrub.report(engine);
         let faults = self.guest.vm.take_write_faults();
         // The faults before the first checkpoint belong to the whole initial sync.
         if !is_first {
@@ -164,6 +166,18 @@ impl<P: Ports> Checkpoints<'_, P> {
             let _ = self.handle_ack(engine, &crate::wire::Header::forged_ack(generation, epoch));
         }
         Ok(())
+    }
+
+    /// Adds the pages that the scrub has found to the checkpoint of the paused guest.
+    fn add_wrong_pages(&mut self) {
+        let capture = &mut *self.capture;
+        for &(page, _) in self.scrub.confirm(self.guest.vm.ram(), &capture.captured) {
+            // A pre-copy is completed from the pending pages.
+            capture.pending.insert(page..page + 1);
+            capture.captured.insert(page..page + 1);
+            // The secondary's page may differ from its delta base too.
+            capture.delta_cache.forget();
+        }
     }
 
     /// Copies the checkpoint's pages from the paused guest. Returns true if that has begun the transaction, because the pages do

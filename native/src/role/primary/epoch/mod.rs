@@ -14,7 +14,7 @@ use std::ops::Range;
 use self::encoding::EncodingCosts;
 pub use self::encoding::since;
 pub use self::scan::EpochBound;
-use super::{Execution, IdleDetector, Ingress, OutputCommit, Peer, Ports};
+use super::{Execution, IdleDetector, Ingress, OutputCommit, Peer, Ports, Scrub};
 use crate::checkpoint::{Compression, DeltaCache, EncodingSelector, Staging};
 use crate::fault::{Fault, is_injected};
 use crate::guest::{GuestError, Memory, Vm};
@@ -29,6 +29,7 @@ pub struct Checkpoints<'a, P: Ports> {
     pub capture: &'a mut Capture,
     pub ingress: &'a mut Ingress,
     pub idle: &'a mut IdleDetector,
+    pub scrub: &'a mut Scrub,
 }
 
 /// One of the page sets of [`Capture`].
@@ -73,6 +74,13 @@ impl Capture {
 
     pub fn pending(&self) -> &PageSet {
         &self.pending
+    }
+
+    /// Whether `page` is pending or in flight.
+    pub fn is_owed(&self, page: usize) -> bool {
+        [&self.pending, &self.captured, &self.overlapped]
+            .iter()
+            .any(|set| set.contains(page))
     }
 
     /// The memory to which queued frames refer.

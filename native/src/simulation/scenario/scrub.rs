@@ -1,0 +1,79 @@
+//! Plants wrong pages on both nodes. All other seeds plant none, and so show that the scrub raises no false alarm.
+
+use super::switchover::fault_free;
+use super::{Scenario, State, Violation};
+use crate::limits::PAGE_BYTES;
+use crate::simulation::node::Node;
+use crate::simulation::world::FIRST_COMPARE_SEED;
+
+/// Enough for several checkpoints, also in compare mode.
+const ROUNDS: usize = 600;
+
+impl Scenario {
+    fn run_protected(&mut self, rounds: usize) -> Result<(), Violation> {
+        (0..rounds).try_for_each(|_| {
+            self.round();
+            assert!(matches!(
+                self.cluster.primary(),
+                Some((_, State::Protected))
+            ));
+            self.check()
+        })
+    }
+
+    /// Changes one bit of each page on either node, without a report from the tracker.
+    fn plant(&self, pages: &[usize]) {
+        for page in pages {
+            let machine = self.world.machine(self.world.below(2)).expect("a guest");
+            machine.borrow_mut().ram[page * PAGE_BYTES + self.world.below(PAGE_BYTES)] ^= 0x80;
+        }
+    }
+
+    fn are_equal(&self, pages: &[usize]) -> bool {
+        let read = |node, page: usize| {
+            let machine = self.world.machine(node).expect("a guest");
+            machine.borrow().ram[page * PAGE_BYTES..][..PAGE_BYTES].to_vec()
+        };
+        pages.iter().all(|&page| read(0, page) == read(1, page))
+    }
+}
+
+fn find_planted_pages(seed: u64, before_resync: bool) -> Result<(), Violation> {
+    let mut scenario = fault_free(seed);
+    scenario.await_state(State::Protected)?;
+    // Some of the pages enter the delta cache.
+    scenario.run_protected(ROUNDS / 10)?;
+    let world = &scenario.world;
+    let pages: Vec<_> = (0..world.pages).filter(|_| world.one_in(4)).collect();
+    world.oracle.borrow_mut().planted.clone_from(&pages);
+    scenario.run_protected(ROUNDS)?;
+    if before_resync {
+        scenario.interrupt_link();
+        scenario.await_state(State::Solo)?;
+    }
+    scenario.plant(&pages);
+    scenario.reconnect_until(State::Protected)?;
+    scenario.run_protected(ROUNDS)?;
+    let nodes = scenario.cluster.nodes.iter().flatten();
+    let found: usize = nodes.map(Node::ram_mismatches).sum();
+    assert_eq!(
+        (found, scenario.are_equal(&pages)),
+        (pages.len(), true),
+        "seed {seed}"
+    );
+    Ok(())
+}
+
+#[test]
+fn each_planted_page_is_found_once_and_repaired_while_the_guest_stays_protected() {
+    // Even seeds have two nodes.
+    for seed in (0..40)
+        .chain(FIRST_COMPARE_SEED..FIRST_COMPARE_SEED + 20)
+        .step_by(2)
+    {
+        for before_resync in [false, true] {
+            let outcome = find_planted_pages(seed, before_resync);
+            assert!(outcome.is_ok(), "seed {seed}: {outcome:?}");
+        }
+    }
+}
