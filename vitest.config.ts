@@ -1,5 +1,6 @@
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { FAST_SCRUB } from './test/lab/scrub.js';
 import { filesOf } from './test/runner/projects.js';
 
 /** Starts the matrix files first. They take longest and would otherwise run alone at the end. */
@@ -49,6 +50,7 @@ export default defineConfig({
         test: {
           name: 'system',
           include: filesOf('system'),
+          env: FAST_SCRUB,
           // Test clusters are isolated from each other and mostly idle.
           maxWorkers: 2,
           sequence: { groupOrder: 2 },

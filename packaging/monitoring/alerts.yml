@@ -49,12 +49,22 @@ groups:
           description: Run "kemari status {{ $labels.vm }}" on a cluster node for the cause and the next step.
 
       - alert: KemariHostHazard
-        expr: max by (vm, cause, node) (kemari_vm_host_hazard)
+        expr: max by (vm, cause, node) (kemari_vm_host_hazard{cause!="ram-mismatch"})
         labels:
           severity: critical
         annotations:
           summary: Node {{ $labels.node }} puts VM {{ $labels.vm }} at risk ({{ $labels.cause }})
           description: Run "kemari status {{ $labels.vm }}" on a cluster node for the reason and the next step. Do not restart the resource.
+
+      - alert: KemariRamMismatch
+        expr: max by (vm, cause, node) (kemari_vm_host_hazard{cause="ram-mismatch"})
+        labels:
+          severity: critical
+        annotations:
+          summary: The replica of VM {{ $labels.vm }} differed from the guest's RAM
+          description: >-
+            Kemari has repaired the replica, but a host or its tracker is faulty. On both nodes, check the kernel log for memory
+            errors and run "kemari selftest". Then run "kemari verify {{ $labels.vm }} --clear" on {{ $labels.node }}.
 
       # The progress is no higher than it was before. This also covers a sync that restarts repeatedly.
       - alert: KemariResyncStuck

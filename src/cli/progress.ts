@@ -24,6 +24,11 @@ export function show(text: string): void {
   }
 }
 
+/** Removes the progress line from a terminal. */
+export function clearProgress(): void {
+  if (isatty(2)) show(CLEAR_LINE);
+}
+
 /**
  * Runs long work and shows its progress on stderr: on one line of a terminal, otherwise as a line every ten seconds.
  * The first Ctrl-C aborts `signal`, so that the work can clean up. The second ends the process.
@@ -57,6 +62,6 @@ export async function withProgress<T>(
     return await work(report, controller.signal);
   } finally {
     for (const name of SIGNALS) process.off(name, abort);
-    show(clear);
+    clearProgress();
   }
 }

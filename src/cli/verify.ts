@@ -10,11 +10,14 @@ import { verify, type Verified } from '../disks/verify.js';
 import { formatBytes, withProgress } from './progress.js';
 import { parseRate } from './rate-option.js';
 import { parseRemoteShell } from './rsh-option.js';
+import { clearMismatches, verifyMemory } from './verify-memory.js';
 
 export interface VerifyArguments {
   readonly resource: string;
   readonly rate: readonly string[];
   readonly rsh: readonly string[];
+  readonly memory: boolean;
+  readonly clear: boolean;
   readonly json: boolean;
 }
 
@@ -22,6 +25,10 @@ const DIFFERENT = 2;
 const LISTED_MAX = 5;
 
 export async function verifyCommand(given: VerifyArguments, env: Environment): Promise<number> {
+  if (given.memory && given.clear)
+    throw new AgentError('refused', '--memory and --clear exclude each other: give one of them');
+  if (given.memory) return (await verifyMemory(given, env)) ? 0 : DIFFERENT;
+  if (given.clear) return await clearMismatches(given, env).then(() => 0);
   const bytes_per_s = parseRate(given.rate);
   const rsh = parseRemoteShell(given.rsh);
   requireRoot('verify');

@@ -22,6 +22,7 @@ export const reasonCodes = [
   'directory-unwritable',
   'image-lost',
   'need-missing',
+  'ram-mismatch',
 ] as const;
 export type ReasonCode = (typeof reasonCodes)[number];
 

@@ -50,7 +50,10 @@ export async function verify(vm: ConfiguredVm, options: VerifyOptions, report: R
   const { bytes_per_s, signal } = options;
   const disks = [...vm.disks.entries()].filter(([, disk]) => disk.is_replicated);
   if (disks.length === 0)
-    throw new AgentError('refused', `${paths.resource} has no replicated disk: see the parameter disk_mode`);
+    throw new AgentError(
+      'refused',
+      `${paths.resource} has no replicated disk: see the parameter disk_mode, or use --memory`,
+    );
   await requirePrimary(vm);
   await requireSameDisks(vm);
   const first = await requireProtected(vm);

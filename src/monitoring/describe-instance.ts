@@ -31,6 +31,12 @@ function describeProgress(progress: NonNullable<ReportedEngineStatus['sync_progr
   ].join(', ');
 }
 
+function describeScrub(scrub: NonNullable<ReportedEngineStatus['scrub']>): string {
+  const percent = Math.floor((100 * scrub.compared_pages) / scrub.pages);
+  if (scrub.pass_ended_ms === null) return `the first pass is at ${percent}%`;
+  return `the last pass ended at ${formatTimestamp(scrub.pass_ended_ms)}; the next is at ${percent}%`;
+}
+
 function describeDrive(drive: Drive): string {
   if (drive.kind === 'cdrom') return `${drive.name} ${drive.medium ?? 'empty'}`;
   return `${drive.name} ${Number((drive.bytes / 2 ** 30).toFixed(3))} GiB`;
@@ -81,6 +87,7 @@ function engineRows(engine: ReportedEngineStatus, since: number | null | undefin
   if (engine.compare) rows.push(['sync mode', describeCompare(engine.compare)]);
   if (engine.follower !== undefined) rows.push(['follower', engine.follower]);
   rows.push(['checkpoints', String(engine.checkpoints)]);
+  if (engine.scrub) rows.push(['scrub', describeScrub(engine.scrub)]);
   if (pause) rows.push(['pause', `p50 ${pause.p50} us, p99 ${pause.p99} us`]);
   const waits = pausedFor.get(engine.paused_for ?? '');
   if (waits !== undefined) rows.push(['guest', `paused: ${waits}`]);

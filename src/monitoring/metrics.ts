@@ -54,6 +54,12 @@ const engineMetrics: readonly (readonly [name: string, help: string, read: Reade
     'Checkpoints that unmatched packets caused',
     (e) => e.compare?.forced_checkpoints,
   ],
+  ['ram_mismatches_total', 'Pages of the replica that differed from the guest', (e) => e.ram_mismatches],
+  [
+    'scrub_pass_timestamp_seconds',
+    'When the last comparison of all RAM ended',
+    (e) => scaled(e.scrub?.pass_ended_ms, 1000),
+  ],
   ['output_buffer_bytes', 'Guest output that waits for an acknowledgement', (e) => e.held_bytes],
   ['guest_crashes_total', 'Guest panics and watchdog timeouts', (e) => e.totals?.crashes],
   ['guest_resets_total', 'Reboots and resets of the guest', (e) => e.totals?.resets],

@@ -28,6 +28,8 @@ const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string) => 
   'directory-unwritable': (node) => `free space on ${node}, or repair that file system`,
   'image-lost': (node, resource) =>
     `do not stop the guest; it moves by itself if another node has a good copy; otherwise run on ${node}: kemari backup ${resource} DIRECTORY`,
+  'ram-mismatch': (node, resource) =>
+    `on both nodes, check the kernel log for memory errors and run kemari selftest; then run on ${node}: kemari verify ${resource} --clear`,
   'need-missing': (node) => `repair this on ${node}`,
 };
 

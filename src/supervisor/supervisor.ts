@@ -132,6 +132,8 @@ export class Supervisor {
       case 'discard-replica':
         await this.#witness.discardReplica();
         break;
+      case 'clear-mismatches':
+        return { pages: await this.#hazards.mismatches.clear() };
       case 'fencing': {
         const explanation = await this.#coordinator.explain();
         // A node without an engine has no cold-start decision to explain.

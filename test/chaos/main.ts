@@ -1,6 +1,7 @@
 // npm run chaos: injects random faults under traffic. After each fault, the guest must be protected again with no lost
 // or repeated replies. A power cut of either node then tests `kemari status --check`. With --admin, most steps are administrative
 // actions.
+import { FAST_SCRUB } from '../lab/scrub.js';
 import { percentilesOf } from '../lab/traffic/answers.js';
 import { ProtectedGuest } from '../scenarios/protected-guest.js';
 import { ADMIN_CLUSTER } from './admin/cluster.js';
@@ -14,6 +15,7 @@ import { WITNESS_CLUSTER } from './witness/cluster.js';
 /** More steps than can run in a day. */
 const STEPS_MAX = 9999;
 
+Object.assign(process.env, FAST_SCRUB);
 const wanted = await parseArguments(process.argv.slice(2));
 if (wanted.differential) process.exit(await runDifferential(wanted));
 const {

@@ -17,6 +17,7 @@ import { Place, type ExecOptions, type ExecResult } from './place.js';
 import { Power, type PowerEvent } from './power/client.js';
 import { PROJECT } from './project.js';
 import { Qnetd } from './qnetd.js';
+import { findRamMismatch } from './scrub.js';
 import { labSettings, machineNames, type LabOptions, type LabSettings } from './settings.js';
 import { waitFor } from './wait-for.js';
 
@@ -169,11 +170,14 @@ export class Lab {
     await appendFile(join(this.run, EVENTS), `${JSON.stringify({ time_ms: Date.now(), event, node })}\n`);
   }
 
-  /** Removes all processes, mounts and networks of the cluster. Idempotent. */
+  /** Removes all processes, mounts and networks of the cluster. Idempotent. @throws after a RAM mismatch */
   down({ keepLogs = false } = {}): Promise<void> {
     this.#down ??= (async () => {
-      if (keepLogs) await writeFile(join(this.run, 'keep'), '').catch(() => undefined);
+      const logs = this.machines.map((node) => this.onDisk(node, '/var/log/kemari'));
+      const mismatch = this.settings.corrupts_ram ? undefined : await findRamMismatch(logs);
+      if (keepLogs || mismatch) await writeFile(join(this.run, 'keep'), '').catch(() => undefined);
       await this.#hub.stop();
+      if (mismatch) throw mismatch;
       if (!keepLogs) await rm(this.run, { recursive: true, force: true });
     })();
     return this.#down;
@@ -233,13 +237,14 @@ async function writeFiles(settings: LabSettings, run: string): Promise<void> {
   const lab = {
     settings,
     boot: join(PROJECT, 'test/lab/node/boot.sh'),
-    files: ['corosync.conf', 'authkey', 'hosts', ...(settings.own_clocks ? [WALL_CLOCK] : [])],
+    files: ['corosync.conf', 'authkey', 'hosts', 'scrub-rate', ...(settings.own_clocks ? [WALL_CLOCK] : [])],
   };
   const wallClock = ['-o', join(run, WALL_CLOCK), join(PROJECT, 'test/lab/node/wall-clock.c')];
   await Promise.all([
     settings.own_clocks && execa('gcc', ['-std=gnu11', '-O2', '-shared', '-fPIC', ...wallClock]),
     writeFile(join(run, 'lab.json'), JSON.stringify(lab)),
     writeFile(join(run, 'corosync.conf'), corosyncConf(settings, new Inventory(settings))),
+    writeFile(join(run, 'scrub-rate'), settings.corrupts_ram ? '' : (process.env['KEMARI_SCRUB_RATE'] ?? '')),
     writeFile(join(run, 'authkey'), randomBytes(256), { mode: 0o400 }),
     writeFile(join(run, 'hosts'), `127.0.0.1 localhost\n${hosts.join('')}`),
   ]);

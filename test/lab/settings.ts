@@ -29,6 +29,8 @@ export interface LabSettings {
    * earlier is notified of its own fencing, and its Pacemaker stays down.
    */
   readonly boot_delay_ms: number;
+  /** The test plants wrong pages. The scrub then has its default rate, and a mismatch is no failure. */
+  readonly corrupts_ram: boolean;
   /** Gives each host an adjustable wall clock. */
   readonly own_clocks: boolean;
   /** Puts each of Kemari's directories on a small file system, so that a test can fill it. */
@@ -61,6 +63,7 @@ export interface LabOptions {
    * consensus larger than the join timeout but less than token is safe"; join is 50 ms.
    */
   consensus_ms?: number;
+  corrupts_ram?: boolean;
   own_clocks?: boolean;
   small_directories?: boolean;
   volatile_disks?: FileSystem;
@@ -90,6 +93,7 @@ export function labSettings(given: LabOptions = {}): LabSettings {
   return {
     ...{ nodes, spare_nodes, own_clocks, debian, xen, qdevice, qdevice_timeout_ms, fence_duration_s },
     ...{ default_timers, token_ms, token_coefficient_ms, consensus_ms, boot_delay_ms },
+    corrupts_ram: options.corrupts_ram ?? false,
     small_directories: options.small_directories ?? false,
     volatile_disks: options.volatile_disks,
     rings: links === 2 ? ['ring', 'ring1'] : ['ring'],

@@ -277,6 +277,7 @@ const REMEDIES: Record<ReasonCode, readonly [condition: keyof typeof REPORTS, no
     'secondary-disk': ['unhealthy', ':n2', /disks on n2$/],
     'directory-unwritable': ['unhealthy', '', /^free space on n1/],
     'image-lost': ['unhealthy', '', /^do not stop the guest;.*run on n1: kemari backup vm1/],
+    'ram-mismatch': ['unhealthy', '', /run on n1: kemari verify vm1 --clear$/],
     'need-missing': ['unhealthy', '', /^repair this on n1$/],
   };
 

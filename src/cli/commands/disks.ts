@@ -82,9 +82,9 @@ export const diskCommands: readonly Command[] = [
   },
   {
     name: 'verify',
-    summary: 'Compare both copies of the replicated disks',
+    summary: 'Compare both copies of the replicated disks or of RAM',
     description:
-      'Compare both copies of each replicated disk while the guest runs and is protected. Run this on the node that runs the guest. It fetches digests from the other node with ssh, and changes nothing.',
+      'Compare both copies of each replicated disk while the guest runs and is protected. Run this on the node that runs the guest. It fetches digests from the other node with ssh, and changes nothing. With --memory, it compares RAM over the sync link instead, and repairs each differing page of the replica.',
     kind: 'operator',
     arguments: [{ name: 'resource', required: true, summary: 'Resource whose guest runs on this node' }],
     options: [
@@ -95,8 +95,15 @@ export const diskCommands: readonly Command[] = [
         summary: 'Remote shell and its options, separated by spaces (default: ssh)',
       },
     ],
-    switches: [json],
-    examples: [['kemari verify vm1 --rate 100', 'Read each copy at 100 MiB/s']],
+    switches: [
+      { name: 'memory', summary: "Compare the replica's RAM with the guest's" },
+      { name: 'clear', summary: "Only clear this node's report of differing RAM" },
+      json,
+    ],
+    examples: [
+      ['kemari verify vm1 --rate 100', 'Read each copy at 100 MiB/s'],
+      ['kemari verify vm1 --memory', 'Compare all RAM now'],
+    ],
     codes: [
       [0, 'The copies are equal.'],
       [1, 'The comparison was refused or failed.'],
@@ -108,6 +115,8 @@ export const diskCommands: readonly Command[] = [
           resource: given.arguments[0] ?? '',
           rate: given.options.get('rate') ?? [],
           rsh: given.options.get('rsh') ?? [],
+          memory: given.switches.has('memory'),
+          clear: given.switches.has('clear'),
           json: given.switches.has('json'),
         },
         env,

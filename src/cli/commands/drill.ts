@@ -5,7 +5,7 @@ export const drillCommand: Command = {
   name: 'drill',
   summary: 'Test a failover of a protected VM',
   description:
-    'Kill the engine and QEMU on the primary, so that the guest fails over. Report whether the guest kept running, its network gap, and the time until it was protected again. The drill refuses unless all affected VMs pass kemari status --check. If the failover fails, the guest loses unsaved data. The drill removes the failure records that it has caused.',
+    'Kill the engine and QEMU on the primary, so that the guest fails over. Report whether the guest kept running, its network gap, and the time until it was protected again. The drill refuses unless all affected VMs pass kemari status --check. It first compares the RAM of each guest that would fail over with its replica. If the failover fails, the guest loses unsaved data. The drill removes the failure records that it has caused.',
   kind: 'operator',
   arguments: [{ name: 'resource', required: true, summary: 'Resource to fail over' }],
   options: [

@@ -74,8 +74,10 @@ async function perform(options: DrillOptions, env: Environment): Promise<Report>
     if (!isDeepStrictEqual(await requirePlan(request, env), plan))
       throw new AgentError('refused', 'the cluster has changed meanwhile: run the command again');
   };
-  const findings = await withProgress((_, signal) =>
-    new DrillRun(plan, { env, local_node: request.local_node, rsh, ping, timeout_ms, signal }).run(verify),
+  const findings = await withProgress((report, signal) =>
+    new DrillRun(plan, { env, local_node: request.local_node, rsh, ping, timeout_ms, report, signal }).run(
+      verify,
+    ),
   );
   return reportOf(plan, findings);
 }

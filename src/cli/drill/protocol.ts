@@ -1,6 +1,7 @@
 // The JSON lines between `kemari drill` and `kemari relay-drill`. The two can belong to different releases.
 import { isIP } from 'node:net';
 import * as v from 'valibot';
+import { scrubSample } from '../../engine/scrub-pass.js';
 import { observation } from './observation.js';
 
 /** `peer` is the other node of the pair. The relay refuses the request unless the engine is protected with it. */
@@ -21,6 +22,8 @@ export const relayRequest = v.variant('command', [
       v.check((text) => isIP(text) !== 0),
     ),
   }),
+  /** Samples the scrub of the local primary, and may start a pass. Release 0.5.0 refuses this command. */
+  v.object({ command: v.literal('scrub'), resource: v.string(), start: v.boolean() }),
   v.object({ command: v.literal('report') }),
 ]);
 export type RelayRequest = v.InferOutput<typeof relayRequest>;
@@ -35,7 +38,11 @@ const pingState = v.object({
 export type PingState = v.InferOutput<typeof pingState>;
 
 /** Every successful reply has the observations by resource. */
-const relayState = v.object({ ok: v.record(v.string(), observation), ping: v.optional(pingState) });
+const relayState = v.object({
+  ok: v.record(v.string(), observation),
+  ping: v.optional(pingState),
+  scrub: v.optional(scrubSample),
+});
 export type RelayState = v.InferOutput<typeof relayState>;
 
 /** After an error, nothing has changed. */

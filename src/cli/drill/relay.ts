@@ -11,6 +11,7 @@ import { isAlive, killAndWait } from '../../common/process-identity.js';
 import { writeAll } from '../../common/write-all.js';
 import { requireRoot } from '../../disks/configured-vm.js';
 import { EngineClient, withEngine } from '../../engine/client.js';
+import { sampleScrub, type ScrubSample } from '../../engine/scrub-pass.js';
 import { readProcessRecord } from '../../state/process-record.js';
 import { advance, beginWatch, isOver, isPairedWith, type Observation } from './observation.js';
 import { Ping } from './ping.js';
@@ -21,6 +22,7 @@ type Observations = Map<string, Observation>;
 interface Session {
   readonly observations: Observations;
   ping?: Ping;
+  scrub?: ScrubSample;
 }
 
 export async function relayDrill(env: Environment): Promise<number> {
@@ -29,7 +31,11 @@ export async function relayDrill(env: Environment): Promise<number> {
   try {
     for await (const line of createInterface({ input: process.stdin })) {
       const reply: RelayReply = await perform(line, session, env).then(
-        () => ({ ok: Object.fromEntries(session.observations), ping: session.ping?.state }),
+        () => ({
+          ok: Object.fromEntries(session.observations),
+          ping: session.ping?.state,
+          scrub: session.scrub,
+        }),
         (error: unknown) => ({ error: messageOf(error) }),
       );
       writeAll(1, `${JSON.stringify(reply)}\n`);
@@ -47,6 +53,11 @@ async function perform(line: string, session: Session, env: Environment): Promis
   if (request.command === 'watch')
     await watch(pathsOf(request.resource, env), request.peer, session.observations);
   if (request.command === 'kill') await kill(pathsOf(request.resource, env), request.peer);
+  if (request.command === 'scrub')
+    session.scrub = await sampleScrub(
+      pathsOf(request.resource, env).engine_socket,
+      request.start ? 0 : undefined,
+    );
   if (request.command === 'ping') (session.ping ??= new Ping(request.address)).forgetGaps();
 }
 

@@ -5,12 +5,14 @@ import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { Environment } from '../../common/paths.js';
 import { printable } from '../../common/printable.js';
+import type { Reporter } from '../../disks/reporter.js';
 import { readOverview } from '../../monitoring/overview.js';
 import { controllerState, IDLE } from '../../pacemaker/report-failure.js';
 import { tool } from '../../pacemaker/tools.js';
 import { obstacles } from '../check-protection.js';
-import { show } from '../progress.js';
+import { clearProgress, show } from '../progress.js';
 import type { RemoteShell } from '../rsh-option.js';
+import { compareMemory } from './compare-memory.js';
 import { cleanUp, readFailureRecords, type FailureRecords } from './failure-records.js';
 import { isOver, type Observation } from './observation.js';
 import { PingProbe, type PingRequest } from './ping-probe.js';
@@ -26,6 +28,7 @@ export interface RunOptions {
   readonly ping: PingRequest | undefined;
   /** Counts from the fault. */
   readonly timeout_ms: number;
+  readonly report: Reporter;
   readonly signal: AbortSignal;
 }
 
@@ -76,7 +79,7 @@ export class DrillRun {
 
   async #prepare(verify: () => Promise<void>): Promise<FailureRecords> {
     const { fence, target, vms } = this.#plan;
-    const { ping, signal } = this.#options;
+    const { ping, report, signal } = this.#options;
     // One at a time, because ssh may ask for a password.
     for (const node of new Set([...(fence ? [] : [target]), ...vms.map(({ survivor }) => survivor)]))
       await this.#ask(node, { command: 'hello' });
@@ -84,6 +87,8 @@ export class DrillRun {
       this.#ping = await PingProbe.start(ping, (node) => this.#relayOn(node), signal);
       this.#findings.ping_node = this.#ping.node;
     }
+    await compareMemory(this.#plan, this.#relayOn(target), report, signal);
+    clearProgress();
     const [before] = await Promise.all([readFailureRecords(), verify()]);
     for (const { resource, survivor } of vms)
       await this.#ask(survivor, { command: 'watch', resource, peer: target });

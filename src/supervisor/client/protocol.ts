@@ -30,6 +30,8 @@ export const supervisorRequest = v.variant('command', [
   v.strictObject({ ...envelope, command: v.literal('disarm'), force: v.boolean() }),
   /** Discards a replica that cannot get the witness's grant. */
   v.strictObject({ ...envelope, command: v.literal('discard-replica') }),
+  /** Clears the report of differing RAM, and returns its `pages`. */
+  v.strictObject({ ...envelope, command: v.literal('clear-mismatches') }),
   /** Returns the fencing evidence and the next step. */
   v.strictObject({ ...envelope, command: v.literal('fencing') }),
   /** Freezes the guest's file systems for a limited time and returns their `count`. */

@@ -1,7 +1,9 @@
 import { monotonic } from '../../common/clock.js';
+import { messageOf } from '../../common/error.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { formatHazards, type HostHazard } from '../../state/hazard-attribute.js';
 import type { SupervisorParts } from '../cluster/parts.js';
+import { RamMismatches } from '../health/ram-mismatches.js';
 import { describeDelay, ReplyDelay, type Delay } from '../health/reply-delay.js';
 import type { ReplicaWatch } from '../health/replica-watch.js';
 import { DirectoryProbe } from '../health/directory-probe.js';
@@ -9,6 +11,7 @@ import { attributeText } from '../model/condition.js';
 
 /** Reports what is wrong with this host or with the secondary although the guest may be protected. */
 export class HazardReporter {
+  readonly mismatches: RamMismatches;
   readonly #parts: SupervisorParts;
   readonly #needs: ReplicaWatch;
   readonly #directories: readonly DirectoryProbe[];
@@ -18,6 +21,7 @@ export class HazardReporter {
   constructor(parts: SupervisorParts, needs: ReplicaWatch) {
     this.#parts = parts;
     this.#needs = needs;
+    this.mismatches = new RamMismatches(parts.paths.state_dir);
     this.#directories = [parts.paths.state_dir, parts.paths.run_dir].map((path) => new DirectoryProbe(path));
   }
 
@@ -30,6 +34,10 @@ export class HazardReporter {
     const { store, log } = this.#parts;
     if (!store.isActive) return;
     for (const directory of this.#directories) void directory.check();
+    if (engine)
+      this.mismatches.see(engine).catch((error: unknown) => {
+        log.warn({ error: messageOf(error) }, 'failed to record the RAM mismatch');
+      });
     this.#delay.see(engine?.state === 'protected' ? engine.totals?.delays : undefined, monotonic());
     const [before, hazards] = [this.#reported, this.#hazards(engine?.peer.node ?? 'the secondary')];
     const lacks = (list: readonly HostHazard[]) => (one: HostHazard) =>
@@ -50,6 +58,8 @@ export class HazardReporter {
       const code = lack.is_lost ? 'image-lost' : 'need-missing';
       hazards.push({ reason: `${node} runs the guest, but ${lack.reason}`, cause: { code } });
     }
+    const mismatch = this.mismatches.problem(node);
+    if (mismatch) hazards.push(mismatch);
     if (problem !== undefined)
       hazards.push({ reason: `on ${node}, ${problem}`, cause: { code: 'directory-unwritable' } });
     return hazards.map((one) => ({ ...one, reason: attributeText(one.reason) }));

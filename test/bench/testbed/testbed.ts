@@ -7,6 +7,7 @@ import { makeSyncKey } from '../../../src/config/sync-key.js';
 import { Hub } from '../../lab/hub.js';
 import { Place } from '../../lab/place.js';
 import { PROJECT } from '../../lab/project.js';
+import { findRamMismatch } from '../../lab/scrub.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { compile } from '../load/compile.js';
 import { syncKeyOf } from './machine.js';
@@ -68,10 +69,12 @@ export class Testbed {
     return output.split('\n').map((line): unknown => JSON.parse(line));
   }
 
-  /** Removes all processes and networks of the testbed. Idempotent. */
+  /** Removes all processes and networks of the testbed. Idempotent. @throws after a RAM mismatch */
   down({ keepLogs = false } = {}): Promise<void> {
     this.#down ??= (async () => {
+      const mismatch = await findRamMismatch([this.run]);
       await this.#hub.stop();
+      if (mismatch) throw mismatch;
       if (!keepLogs) await rm(this.run, { recursive: true, force: true });
     })();
     return this.#down;

@@ -4,6 +4,12 @@
 export PCMK_logfile=/var/log/pacemaker/pacemaker.log PCMK_logfacility=none HA_LOGFACILITY=none
 # systemd would not pass this variable from the caller. It slows down every action.
 unset NODE_EXTRA_CA_CERTS
+# A site sets this variable in /etc/default/pacemaker.
+unset KEMARI_SCRUB_RATE
+if [ -s /run/scrub-rate ]; then
+	KEMARI_SCRUB_RATE=$(</run/scrub-rate)
+	export KEMARI_SCRUB_RATE
+fi
 exec >>/var/log/pacemaker/console.log 2>&1
 until pacemakerd -f; do
 	[ $? != 100 ] || exit 0

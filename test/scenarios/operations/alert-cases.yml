@@ -86,9 +86,11 @@ tests:
     input_series:
       - { series: 'kemari_vm_reply_delay_seconds{vm="a",cause="link-loss",node="n2"}', values: '0.2' }
       - { series: 'kemari_vm_host_hazard{vm="b",cause="image-lost",node="n1"}', values: '1' }
+      - { series: 'kemari_vm_host_hazard{vm="b",cause="ram-mismatch",node="n1"}', values: '1' }
     promql_expr_test:
       - expr: count by (alertname, cause) (ALERTS{alertstate="firing"})
         eval_time: 0s
         exp_samples:
           - { labels: '{alertname="KemariRepliesDelayed",cause="link-loss"}', value: 1 }
           - { labels: '{alertname="KemariHostHazard",cause="image-lost"}', value: 1 }
+          - { labels: '{alertname="KemariRamMismatch",cause="ram-mismatch"}', value: 1 }
