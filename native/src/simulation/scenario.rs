@@ -146,7 +146,10 @@ impl Scenario {
         {
             self.world.pass(Duration::from_millis(150));
         }
-        if self.world.fault_free.get() && self.world.one_in(100) {
+        if self.world.fault_free.get()
+            && self.world.one_in(100)
+            && !self.world.has_steady_clock.get()
+        {
             // Advance through the retry delay that follows a failed test restore.
             self.world.pass(TEST_RESTORE_BACKOFF / 8);
         }

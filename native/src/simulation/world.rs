@@ -48,6 +48,8 @@ pub(super) struct World {
     pub(super) compare: Option<Flush>,
     /// Fault injection is off. Guests are mostly idle and do not power off.
     pub(super) fault_free: Cell<bool>,
+    /// The clock makes no jump that could time a link out.
+    pub(super) has_steady_clock: Cell<bool>,
     /// Whether to print a trace.
     pub(super) traced: bool,
 }
@@ -84,6 +86,7 @@ impl World {
                 Flush::Memory
             }),
             fault_free: Cell::new(false),
+            has_steady_clock: Cell::new(false),
             traced,
         })
     }

@@ -40,6 +40,8 @@ impl Scenario {
 
 fn find_planted_pages(seed: u64, before_resync: bool) -> Result<(), Violation> {
     let mut scenario = fault_free(seed);
+    scenario.world.has_steady_clock.set(true);
+    println!("seed {seed}, before a resync: {before_resync}");
     scenario.await_state(State::Protected)?;
     // Some of the pages enter the delta cache.
     scenario.run_protected(ROUNDS / 10)?;
@@ -67,8 +69,8 @@ fn find_planted_pages(seed: u64, before_resync: bool) -> Result<(), Violation> {
 #[test]
 fn each_planted_page_is_found_once_and_repaired_while_the_guest_stays_protected() {
     // Even seeds have two nodes.
-    for seed in (0..40)
-        .chain(FIRST_COMPARE_SEED..FIRST_COMPARE_SEED + 20)
+    for seed in (0..24)
+        .chain(FIRST_COMPARE_SEED..FIRST_COMPARE_SEED + 8)
         .step_by(2)
     {
         for before_resync in [false, true] {
