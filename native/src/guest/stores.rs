@@ -90,6 +90,10 @@ pub fn record_closed_disks(spec: &Spec) {
             && let Err(error) = record_closed_digest(&locate(spec, disk), bitmap)
         {
             tracing::warn!(%error, bitmap = %bitmap.display(), "failed to record the digest of a closed disk");
+            // The engine has no time to wait for further disks.
+            if error.kind() == io::ErrorKind::TimedOut {
+                return;
+            }
         }
     }
 }

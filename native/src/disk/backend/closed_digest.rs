@@ -4,10 +4,14 @@
 //! copied over a file looks like a resize. The first line names the disk and the modification time of its bitmap. A restore,
 //! or a release that does not know this file, therefore voids the record.
 
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -18,18 +22,21 @@ use super::luks;
 use crate::sys::durable_file;
 
 const DIGESTED_BYTES: usize = 1 << 20;
+/// The supervisor allows the engine 5 s for its exit.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Records the digest of the closed disk whose bitmap is `bitmap`.
 ///
 /// # Errors
 /// The I/O error.
 pub fn record_closed_digest(disk: &Location, bitmap: &Path) -> io::Result<()> {
-    // Deriving a key would delay the stop by seconds.
-    let is_slow = matches!(disk, Location::Image(image) if luks::needs_key(image) && !luks::is_raw_luks(image));
-    // The header already has this digest for a disk without a unique identity.
     let Some(path) = disk.file() else {
         return Ok(());
     };
+    probe(path)?;
+    // Deriving a key would delay the stop by seconds.
+    let is_slow = matches!(disk, Location::Image(image) if luks::needs_key(image) && !luks::is_raw_luks(image));
+    // The header already has this digest for a disk without a unique identity.
     if is_slow || !has_unique_identity(path)? {
         return Ok(());
     }
@@ -56,6 +63,27 @@ pub fn was_rewritten(disk: &Location, bitmap: &Path) -> io::Result<bool> {
     durable_file::remove(&file).map(|()| false)
 }
 
+/// Fails if a read of `path` hangs. A child process reads, because an engine that cannot be killed gets its node fenced.
+fn probe(path: &Path) -> io::Result<()> {
+    let mut input = OsString::from("if=");
+    input.push(path);
+    let mut child = Command::new("dd")
+        .arg(input)
+        .args(["iflag=direct", "bs=4096", "count=1"])
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()?;
+    let deadline = Instant::now() + PROBE_TIMEOUT;
+    while child.try_wait()?.is_none() {
+        if Instant::now() >= deadline {
+            child.kill()?;
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+        thread::sleep(Duration::from_millis(5));
+    }
+    Ok(())
+}
+
 fn record_of(bitmap: &Path) -> PathBuf {
     bitmap.with_extension("closed")
 }
@@ -73,4 +101,18 @@ fn digest(disk: &Location) -> io::Result<String> {
     let mut beginning = Buffer::new(DIGESTED_BYTES);
     disk.read_beginning(&mut beginning)?;
     Ok(format!("{:016x}\n", xxh3_64(&beginning)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_probe_gives_up_on_a_disk_that_hangs() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let fifo = folder.path().join("disk");
+        rustix::fs::mkfifoat(rustix::fs::CWD, &fifo, rustix::fs::Mode::RUSR).expect("mkfifo");
+        let error = probe(&fifo).expect_err("a FIFO without a writer blocks");
+        assert_eq!(error.kind(), io::ErrorKind::TimedOut);
+    }
 }
