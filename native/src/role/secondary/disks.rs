@@ -155,7 +155,7 @@ impl DiskState {
             }),
         };
         // A guest that has powered off closes its disks at once, so its last writes cannot wait.
-        if refusal.is_none() && replica.ended && disks.is_locked() && !last.is_empty() {
+        if refusal.is_none() && replica.ended && disks.is_locked() && last.bytes() > 0 {
             disks.close();
             let message = "failed to break the old primary's lock: give the Ceph user the capability mon 'profile rbd'";
             return Some((ErrorCode::DiskUnavailable, message.to_owned()));

@@ -170,7 +170,8 @@ impl<P: Ports> Secondary<P> {
         if is_deferred {
             disks.defer_replay(last.clone());
         }
-        is_deferred && !last.is_empty()
+        // QEMU adds a flush to every epoch. It needs no wait, because all earlier epochs are durable.
+        is_deferred && last.bytes() > 0
     }
 
     /// Promotes the follower, whose state is the only one that covers the matched output.
