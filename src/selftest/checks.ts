@@ -45,6 +45,7 @@ export const CHECKS = {
     remedy: `protect no VM on this host, and ${REPORT}`,
   },
   resync: { title: 'a stalled secondary gets only the changed pages', remedy: OTHER_TRACKER },
+  scrub: { title: 'the scrub finds no wrong page in a replica', remedy: OTHER_TRACKER },
   switchover: { title: "a switchover moves all of the guest's RAM", remedy: OTHER_TRACKER },
   failover: { title: 'the guest continues after each kill of the primary', remedy: OTHER_HOST },
   disk: {

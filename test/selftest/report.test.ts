@@ -23,7 +23,7 @@ function report(checks: Results['checks']) {
 test('a skipped check neither passes nor fails the test', () => {
   const text = describeReport(report({ ...PASSED, tsc: { result: 'skipped', detail: 'no KVM' } }));
   expect(text).toContain('skip  tsc: a load advances the TSC (no KVM)\n');
-  expect(text).toContain('The selftest passed in 9 s: 22 passed, 0 failed, 1 skipped.');
+  expect(text).toContain('The selftest passed in 9 s: 23 passed, 0 failed, 1 skipped.');
 });
 
 test('a failed check fails the test and has a remedy', () => {

@@ -5,7 +5,7 @@
 pub enum Fault {
     /// QEMU starts without the preload library.
     NoPreload,
-    /// One checkpoint lacks a dirty page, and one page of the secondary's replica differs.
+    /// One checkpoint lacks a dirty page, and a page of the replica differs before the scrub and before the switchover.
     MissedPage,
     /// A loaded guest does not receive an IPI that it waits for.
     LostInterrupt,

@@ -25,6 +25,8 @@ const FAILOVER_TIME: Duration = Duration::from_secs(8);
 /// Requests to the busy guest before each change of roles.
 const REQUESTS_MAX: usize = 100;
 const REQUEST_TIME: Duration = Duration::from_secs(1);
+/// The VGA window hides the RAM at this address, so the guest never writes it.
+const HIDDEN_RAM: u64 = 0xa_1000;
 
 struct Pair {
     primary: Engine,
@@ -64,6 +66,7 @@ pub(super) fn run(specs: [&Path; 2], fault: Option<Fault>, results: &mut Results
     pair.check_output_commit()?;
     results.pass(Check::OutputCommit);
     pair.check_resync(results)?;
+    pair.check_scrub(results)?;
     pair.check_switchover(results)?;
     let (started, mut failovers) = (Instant::now(), 0);
     while failovers < FAILOVERS_MIN
@@ -73,7 +76,7 @@ pub(super) fn run(specs: [&Path; 2], fault: Option<Fault>, results: &mut Results
             pair.secondary.restart()?;
         }
         failovers += 1;
-        pair.fail_over(failovers)?;
+        pair.fail_over(failovers, results)?;
     }
     results.pass_with(Check::Failover, format!("{failovers} failovers"));
     pair.check_disk(results)
@@ -172,6 +175,33 @@ impl Pair {
         Ok(())
     }
 
+    /// Runs one whole pass of the scrub while the guest writes.
+    fn check_scrub(&mut self, results: &mut Results) -> Outcome {
+        let check = Check::Scrub;
+        self.primary.await_state(State::Protected, check)?;
+        if self.fault == Some(Fault::MissedPage) {
+            let replica = self.secondary.ram().blame(check)?;
+            replica.write_all_at(&[0xff], HIDDEN_RAM).blame(check)?;
+        }
+        self.primary
+            .command(Command::Scrub { bytes_per_s: 0 }, check)?;
+        let ended = wait::until(ENGINE_TIMEOUT, || {
+            Ok((self.primary.status(check)?.scrub).filter(|scrub| !scrub.commanded))
+        })?;
+        ended.ok_or_else(|| check.failure("the pass did not end"))?;
+        results.pass(check);
+        self.note_mismatches(results)
+    }
+
+    /// The scrub repairs each page that it finds, so no later comparison would show that page.
+    fn note_mismatches(&self, results: &mut Results) -> Outcome {
+        let pages = self.primary.status(Check::Scrub)?.ram_mismatches;
+        if pages > 0 {
+            results.fail(Check::Scrub, format!("differing pages: {pages}"));
+        }
+        Ok(())
+    }
+
     /// Compares the RAM of both engines between the demotion and the promotion. The resync and all checkpoints so far have built
     /// the replica.
     fn check_switchover(&mut self, results: &mut Results) -> Outcome {
@@ -201,9 +231,10 @@ impl Pair {
     }
 
     /// Kills the primary while a request is under way. Each failover does so at another point of the checkpoint.
-    fn fail_over(&mut self, number: u32) -> Outcome {
+    fn fail_over(&mut self, number: u32, results: &mut Results) -> Outcome {
         let check = Check::Failover;
         self.use_protected_guest(check)?;
+        self.note_mismatches(results)?;
         let sent = Instant::now();
         self.client.exchange(Load::Writing, check)?;
         let round_trip = sent.elapsed();

@@ -34,6 +34,7 @@ pub enum Check {
     Protection,
     OutputCommit,
     Resync,
+    Scrub,
     Switchover,
     Failover,
     Disk,

@@ -74,7 +74,7 @@ test("a machine type that QEMU lacks fails the start, with QEMU's message", asyn
 
 const DETECTED_BY: Record<Fault, CheckId[]> = {
   'no-preload': ['preload'],
-  'missed-page': ['ram', 'switchover'],
+  'missed-page': ['ram', 'scrub', 'switchover'],
   'lost-interrupt': ['interrupts'],
   'early-output': ['output-commit'],
   'lost-write': ['disk'],
