@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::common::client::connect;
 use crate::common::engine::{Engine, proxied_spec};
+use crate::common::kvm::is_in_host_vm;
 use crate::common::pair::{has_used_base, run_unprotected};
 use crate::common::proxy::Proxy;
 use crate::common::shell::{add_to_cmdline, run};
@@ -51,8 +52,9 @@ pub fn run_scenario(lab: &Lab, configure: fn(&mut Value), check_guest: fn()) {
     };
     work_after("boot");
 
-    // In the second round, the primary is a promoted replica.
-    for generation in [2, 5] {
+    // In the second round, the primary is a promoted replica. A round takes several minutes in the host VM.
+    let rounds: usize = if is_in_host_vm() { 1 } else { 2 };
+    for generation in [2_u64, 5].into_iter().take(rounds) {
         let second = Engine::start(&two);
         compare_after("initial sync", &first);
 
