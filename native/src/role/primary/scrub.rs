@@ -25,6 +25,8 @@ use crate::wire::scrub::{Digest, encode_request};
 
 /// With this many suspects, the scrub waits for a checkpoint. That bounds its work in one pause.
 const SUSPECTS_MAX: usize = 256;
+/// Requests that a commanded pass sends at once. Beside a busy guest, each round trip waits for a whole checkpoint.
+const COMMANDED_REQUESTS: usize = 16;
 
 /// The position and the findings of the scrub.
 pub struct Scrub {
@@ -34,8 +36,8 @@ pub struct Scrub {
     commanded: Option<ScrubPace>,
     /// The first page of this pass that has not been compared.
     next: usize,
-    /// The pages of the unanswered request.
-    requested: Option<Range<usize>>,
+    /// The pages of the unanswered requests.
+    requested: Range<usize>,
     rest_until: Instant,
     /// Pages in ascending order, with the secondary's digests.
     suspects: Vec<(usize, Digest)>,
@@ -53,7 +55,7 @@ impl Scrub {
             pace,
             commanded: None,
             next: 0,
-            requested: None,
+            requested: 0..0,
             rest_until: now,
             suspects: Vec::new(),
             ended_at: None,
@@ -82,29 +84,28 @@ impl Scrub {
     /// Makes the next link repeat the unfinished comparisons.
     pub fn lose_link(&mut self) {
         self.next = self.suspects.first().map_or(self.next, |(page, _)| *page);
-        self.requested = None;
+        self.requested = 0..0;
         self.suspects.clear();
     }
 
     /// When the next request is due. `None` while the scrub is off, or waits for the secondary or for a checkpoint.
     pub fn due(&self) -> Option<Instant> {
         let may_request = self.commanded.unwrap_or(self.pace) != ScrubPace::Off
-            && self.requested.is_none()
+            && self.requested.is_empty()
             && self.next < self.pages
             && self.suspects.len() < SUSPECTS_MAX;
         may_request.then_some(self.rest_until)
     }
 
-    /// Queues the next request.
+    /// Queues the next requests.
     pub fn request<P: Ports>(&mut self, engine: &Engine<P>, peer: &mut Peer<P>, generation: u64) {
-        let pages = self.next..self.pages.min(self.next + engine.sizes.scrub_pages);
-        peer.queue(
-            ControlKind::ScrubRequest,
-            generation,
-            0,
-            &encode_request(&pages),
-        );
-        self.requested = Some(pages);
+        let step = engine.sizes.scrub_pages;
+        let requests = self.commanded.map_or(1, |_| COMMANDED_REQUESTS);
+        self.requested = self.next..self.pages.min(self.next + requests * step);
+        for first in self.requested.clone().step_by(step) {
+            let payload = encode_request(&(first..self.requested.end.min(first + step)));
+            peer.queue(ControlKind::ScrubRequest, generation, 0, &payload);
+        }
     }
 
     /// Compares the secondary's digests with the running guest. Returns false if they do not answer a request.
@@ -115,10 +116,12 @@ impl Scrub {
         payload: &[u8],
         is_owed: impl Fn(usize) -> bool,
     ) -> bool {
-        let fits = |pages: &Range<usize>| payload.len() == pages.len() * size_of::<Digest>();
-        let Some(pages) = self.requested.take().filter(fits) else {
+        let Range { start, end } = self.requested;
+        let pages = start..end.min(start + engine.sizes.scrub_pages);
+        if pages.is_empty() || payload.len() != pages.len() * size_of::<Digest>() {
             return false;
-        };
+        }
+        self.requested.start = pages.end;
         // A command has restarted the pass since the request.
         if pages.start != self.next {
             return true;
@@ -131,7 +134,8 @@ impl Scrub {
             }
         }
         let (pace, cost) = (self.commanded.unwrap_or(self.pace), engine.now() - began);
-        self.rest_until = began + pace.rest(pages.len(), self.pages, self.ended_at.is_none(), cost);
+        self.rest_until = self.rest_until.max(began)
+            + pace.rest(pages.len(), self.pages, self.ended_at.is_none(), cost);
         self.next = pages.end;
         self.end_pass_if_complete(engine);
         true
