@@ -20,7 +20,7 @@ export interface EngineStatus {
   readonly generation: number;
   readonly accel: string;
   readonly accel_reason: string | null;
-  readonly peer: { readonly node: string } | null;
+  readonly peer: { readonly node: string; readonly connections?: number } | null;
   readonly qemu_pid: number;
   readonly checkpoints: number;
   readonly held_packets: number;
@@ -33,6 +33,8 @@ export interface EngineStatus {
   readonly tuning: { readonly sync_mode: string; readonly freeze_timeout_ms: number };
   readonly compare?: { readonly active: boolean; readonly fallback: string | null };
   readonly follower?: string;
+  readonly scrub?: { readonly compared_pages: number; readonly commanded: boolean };
+  readonly ram_mismatches?: number;
   readonly journal?: JournalStatus | null;
   readonly promotion_us: { readonly load: number; readonly total: number } | null;
 }

@@ -10,7 +10,7 @@ type=$1 medium=$2 folder=$3
 PATH=/usr/sbin:/usr/bin:/sbin:/bin
 case $type in
 # Background commits would hide a missing flush.
-ext4) format=(-E lazy_itable_init=0,lazy_journal_init=0) options=commit=600,errors=remount-ro ;;
+ext4) format=(-E 'lazy_itable_init=0,lazy_journal_init=0') options=commit=600,errors=remount-ro ;;
 # Other mount namespaces keep the file system from before the power cut.
 xfs) format=() options=nouuid ;;
 esac

@@ -56,7 +56,7 @@ test('the scrub repairs a page of either node by itself, and the guest stays pro
   expect(outputOf(await kemari(guest, primary, 'verify', '--memory', '--json'))).toMatchObject({
     equal: true,
   });
-  expect(await guest.engine(primary)).toMatchObject({ generation, peer: { connections: peer.connections } });
+  expect(await guest.engine(primary)).toMatchObject({ generation, peer: { connections: peer?.connections } });
   expect((await kemari(guest, primary, 'status')).stdout).toContain('the last pass ended at');
   await traffic.answered(50);
 });
