@@ -37,7 +37,7 @@ impl Scenario {
         Ok(())
     }
 
-    pub(super) fn reconnect_until(&mut self, wanted: State) -> Result<(), Violation> {
+    fn reconnect_until(&mut self, wanted: State) -> Result<(), Violation> {
         self.world.network.borrow_mut().heal();
         self.await_state(wanted)
     }

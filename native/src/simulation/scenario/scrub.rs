@@ -1,24 +1,42 @@
 //! Plants wrong pages on both nodes. All other seeds plant none, and so show that the scrub raises no false alarm.
 
+use std::time::Duration;
+
 use super::switchover::fault_free;
 use super::{Scenario, State, Violation};
 use crate::limits::PAGE_BYTES;
 use crate::simulation::node::Node;
 use crate::simulation::world::FIRST_COMPARE_SEED;
 
-/// Enough for several checkpoints, also in compare mode.
-const ROUNDS: usize = 600;
+/// Enough for two passes over the largest guest, even if each request waits for two checkpoints.
+const CHECKPOINTS: u64 = 40;
 
 impl Scenario {
-    fn run_protected(&mut self, rounds: usize) -> Result<(), Violation> {
-        (0..rounds).try_for_each(|_| {
+    fn state(&self) -> Option<State> {
+        self.cluster.primary().map(|(_, state)| state)
+    }
+
+    /// With a steady clock, a timeout or a slow link takes thousands of rounds.
+    fn reach(&mut self, wanted: State) -> Result<(), Violation> {
+        (0..50).try_for_each(|_| self.await_state(wanted))?;
+        assert_eq!(self.state(), Some(wanted), "the state was not reached");
+        Ok(())
+    }
+
+    /// Runs until the secondary has applied `checkpoints` more checkpoints.
+    fn run_protected(&mut self, checkpoints: u64) -> Result<(), Violation> {
+        let applied = |this: &Self| this.world.oracle.borrow().tally.epochs_held;
+        let (wanted, began) = (applied(self) + checkpoints, self.world.elapsed());
+        while applied(self) < wanted {
             self.round();
-            assert!(matches!(
-                self.cluster.primary(),
-                Some((_, State::Protected))
-            ));
-            self.check()
-        })
+            self.check()?;
+            assert_eq!(self.state(), Some(State::Protected));
+            assert!(
+                self.world.elapsed() < began + Duration::from_hours(1),
+                "no checkpoint"
+            );
+        }
+        Ok(())
     }
 
     /// Changes one bit of each page on either node, without a report from the tracker.
@@ -42,20 +60,22 @@ fn find_planted_pages(seed: u64, before_resync: bool) -> Result<(), Violation> {
     let mut scenario = fault_free(seed);
     scenario.world.has_steady_clock.set(true);
     println!("seed {seed}, before a resync: {before_resync}");
-    scenario.await_state(State::Protected)?;
+    scenario.reach(State::Protected)?;
     // Some of the pages enter the delta cache.
-    scenario.run_protected(ROUNDS / 10)?;
+    scenario.run_protected(5)?;
     let world = &scenario.world;
     let pages: Vec<_> = (0..world.pages).filter(|_| world.one_in(4)).collect();
     world.oracle.borrow_mut().planted.clone_from(&pages);
-    scenario.run_protected(ROUNDS)?;
+    // Their last writes reach the secondary.
+    scenario.run_protected(5)?;
     if before_resync {
         scenario.interrupt_link();
-        scenario.await_state(State::Solo)?;
+        scenario.reach(State::Solo)?;
     }
     scenario.plant(&pages);
-    scenario.reconnect_until(State::Protected)?;
-    scenario.run_protected(ROUNDS)?;
+    scenario.world.network.borrow_mut().heal();
+    scenario.reach(State::Protected)?;
+    scenario.run_protected(CHECKPOINTS)?;
     let nodes = scenario.cluster.nodes.iter().flatten();
     let found: usize = nodes.map(Node::ram_mismatches).sum();
     assert_eq!(

@@ -108,7 +108,7 @@ fn scrub_rate(spec: &Value) -> &'static str {
     if kvm::required_vcpus(spec).is_some() {
         "8"
     } else {
-        "64"
+        "32"
     }
 }
 
