@@ -1,7 +1,7 @@
 import { elide } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { attributeName } from '../common/node-attributes.js';
-import type { Environment } from '../common/paths.js';
+import { isValidResourceName, type Environment } from '../common/paths.js';
 import { resourceName } from './environment.js';
 import { setPrivateAttribute } from './tools.js';
 
@@ -10,7 +10,9 @@ export async function publishReason(reason: string, env: Environment): Promise<v
   const node = env['OCF_RESKEY_CRM_meta_on_node'] ?? '';
   if (node === '') return;
   try {
-    const name = attributeName('exit_reason', resourceName(env));
+    const resource = resourceName(env);
+    if (!isValidResourceName(resource)) return;
+    const name = attributeName('exit_reason', resource);
     await setPrivateAttribute(name, node, elide(reason, limits.message_characters), limits.publish_reason_ms);
   } catch {
     // Status then refers to Pacemaker's log.
