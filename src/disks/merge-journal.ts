@@ -57,7 +57,7 @@ class StoppedJournal {
     await this.#endMerge();
   }
 
-  /** No instance keeps the operator's commands away, so each step also decides anew about a running merge. */
+  /** The operator can restore or force-boot a stopped VM at any time, so each step checks that the merge is still safe. */
   async #step(durable: DurableState, replaced: number): Promise<void> {
     const [paths, node, values] = [this.#paths, this.#node, readParameters(this.#env)];
     const peers = (await nodesOf(values)).filter((name) => name !== node);
