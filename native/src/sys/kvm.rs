@@ -4,6 +4,8 @@ use std::fs::File;
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 
+use kvm_bindings::{KVM_MEM_LOG_DIRTY_PAGES, kvm_userspace_memory_region as Region};
+
 use super::memory::{MemoryFile, SharedMapping};
 use crate::limits::PAGE_BYTES;
 
@@ -18,18 +20,6 @@ const RUN: libc::Ioctl = 0xae80;
 /// `KVM_CAP_TSC_CONTROL` and `KVM_CAP_MANUAL_DIRTY_LOG_PROTECT2`.
 const TSC_CONTROL: usize = 60;
 const MANUAL_DIRTY_LOG_PROTECT: usize = 168;
-/// `KVM_MEM_LOG_DIRTY_PAGES`.
-const LOG_DIRTY_PAGES: u32 = 1;
-
-/// `struct kvm_userspace_memory_region`.
-#[repr(C)]
-struct Region {
-    slot: u32,
-    flags: u32,
-    guest_address: u64,
-    bytes: u64,
-    address: u64,
-}
 
 /// `struct kvm_dirty_log`.
 #[repr(C)]
@@ -39,7 +29,7 @@ struct DirtyLog {
     bitmap: *mut u64,
 }
 
-const _: () = assert!(size_of::<Region>() == 0x20 && size_of::<DirtyLog>() == 0x10);
+const _: () = assert!(size_of::<DirtyLog>() == 0x10);
 
 /// Whether KVM can run a guest's TSC at a frequency other than the host's.
 ///
@@ -75,12 +65,12 @@ pub fn logs_emulated_atomic_write() -> io::Result<bool> {
     let page = || SharedMapping::new(&MemoryFile::create("kemari-probe", PAGE_BYTES)?);
     let (mut firmware, ram) = (page()?, page()?);
     firmware.copy_in(0xff0, &CODE);
-    let region = |slot, guest_address, page: &SharedMapping| Region {
+    let region = |slot, guest_phys_addr, page: &SharedMapping| Region {
         slot,
-        flags: LOG_DIRTY_PAGES,
-        guest_address,
-        bytes: PAGE_BYTES as u64,
-        address: page.address(),
+        flags: KVM_MEM_LOG_DIRTY_PAGES,
+        guest_phys_addr,
+        memory_size: PAGE_BYTES as u64,
+        userspace_addr: page.address(),
     };
     let regions = [region(0, 0xffff_f000, &firmware), region(1, 0, &ram)];
     let mut bitmap = 0_u64;

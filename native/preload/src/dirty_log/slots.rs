@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use kemari_dirty_log::SlotLog;
+use kvm_bindings::{KVM_MEM_LOG_DIRTY_PAGES, kvm_userspace_memory_region as Region};
 
 use super::vcpus;
 use crate::kvm::{kvm_reads, kvm_writes, real};
@@ -19,21 +20,7 @@ const GET_LOG: u64 = kvm_writes::<GetLog>(0x42);
 pub(super) const CLEAR_LOG: u64 = kvm_reads::<ClearLog>(0xc0) | kvm_writes::<ClearLog>(0xc0);
 const _: () = assert!(SET_REGION == 0x4020_ae46 && SET_REGION2 == 0x40a0_ae49);
 const _: () = assert!(GET_LOG == 0x4010_ae42 && CLEAR_LOG == 0xc018_aec0);
-/// `KVM_MEM_LOG_DIRTY_PAGES`.
-const LOG_DIRTY_PAGES: u32 = 1;
 const PAGE_BYTES: u64 = 4096;
-
-/// `struct kvm_userspace_memory_region`, which is also the start of its version 2.
-#[derive(Clone, Copy)]
-#[repr(C)]
-pub(super) struct Region {
-    slot: u32,
-    flags: u32,
-    guest_address: u64,
-    /// 0 deletes the slot.
-    bytes: u64,
-    address: u64,
-}
 
 /// `struct kvm_dirty_log`.
 #[repr(C)]
@@ -79,6 +66,7 @@ pub(super) fn is_logged(id: u32) -> bool {
 }
 
 /// Handles `request`, which creates, changes or deletes a slot. A slot within `in_qemu` moves to the mapping at `in_kvm`.
+/// A size of 0 deletes the slot. Version 2 of the request has an argument that starts with a `Region`.
 ///
 /// # Safety
 /// `region` must be writable, and valid for `request`.
@@ -91,7 +79,8 @@ pub(super) unsafe fn set(
 ) -> c_int {
     // SAFETY: the caller guarantees it.
     let given = unsafe { region.read() };
-    let is_ram = in_qemu.contains(&given.address) && given.bytes <= in_qemu.end - given.address;
+    let is_ram = in_qemu.contains(&given.userspace_addr)
+        && given.memory_size <= in_qemu.end - given.userspace_addr;
     if !is_ram && !is_logged(given.slot) {
         // SAFETY: the caller guarantees it.
         return unsafe { real(vm, request, region.cast()) };
@@ -99,8 +88,8 @@ pub(super) unsafe fn set(
     let page_at = |address| usize::try_from((address - in_qemu.start) / PAGE_BYTES).unwrap_or(0);
     let mut changed = given;
     if is_ram {
-        changed.address = in_kvm + (given.address - in_qemu.start);
-        changed.flags |= LOG_DIRTY_PAGES;
+        changed.userspace_addr = in_kvm + (given.userspace_addr - in_qemu.start);
+        changed.flags |= KVM_MEM_LOG_DIRTY_PAGES;
     }
     // KVM discards the log of a deleted slot. No vCPU may write between the last read and the deletion.
     vcpus::exclude(|| {
@@ -115,9 +104,11 @@ pub(super) unsafe fn set(
         };
         if result == 0 {
             slots.present.retain(|slot| slot.id != given.slot);
-            if is_ram && given.bytes > 0 {
-                let log =
-                    SlotLog::new(page_at(given.address)..page_at(given.address + given.bytes));
+            if is_ram && given.memory_size > 0 {
+                let log = SlotLog::new(
+                    page_at(given.userspace_addr)
+                        ..page_at(given.userspace_addr + given.memory_size),
+                );
                 let id = given.slot;
                 slots.present.push(Slot { vm, id, log });
             }

@@ -7,22 +7,15 @@
 use std::ffi::c_int;
 
 use kemari_guest_clock::forward_ns;
+use kvm_bindings::kvm_clock_data;
 
 use super::{kvm_writes, real};
 use crate::clock;
 use crate::main_thread::MainThread;
 
 /// `KVM_SET_CLOCK` of linux/kvm.h.
-pub(super) const SET_CLOCK: u64 = kvm_writes::<ClockData>(0x7b);
+pub(super) const SET_CLOCK: u64 = kvm_writes::<kvm_clock_data>(0x7b);
 const _: () = assert!(SET_CLOCK == 0x4030_ae7b);
-
-/// `struct kvm_clock_data`. Older kernels also use 48 bytes with the clock first.
-#[derive(Clone, Copy)]
-#[repr(C)]
-pub(super) struct ClockData {
-    clock_ns: u64,
-    rest: [u64; 5],
-}
 
 /// kvmclock equals `CLOCK_MONOTONIC_RAW + offset_ns - lost_ns`, in wrapping arithmetic. The offset is fixed at the first
 /// start, so the errors of later adjustments do not accumulate.
@@ -41,14 +34,14 @@ static TIMELINE: MainThread<Option<Timeline>> = MainThread::new(None);
 ///
 /// # Safety
 /// `requested` must be readable.
-pub(super) unsafe fn set(descriptor: c_int, requested: *const ClockData) -> c_int {
+pub(super) unsafe fn set(descriptor: c_int, requested: *const kvm_clock_data) -> c_int {
     // SAFETY: the caller guarantees it.
     let mut data = unsafe { requested.read() };
-    let corrected = TIMELINE.with(|timeline| correct(timeline, data.clock_ns));
-    let Some(clock_ns) = corrected.unwrap_or(Some(data.clock_ns)) else {
+    let corrected = TIMELINE.with(|timeline| correct(timeline, data.clock));
+    let Some(clock_ns) = corrected.unwrap_or(Some(data.clock)) else {
         return 0;
     };
-    data.clock_ns = clock_ns;
+    data.clock = clock_ns;
     // SAFETY: `data` has the size that this request requires.
     unsafe { real(descriptor, SET_CLOCK, (&raw mut data).cast()) }
 }

@@ -5,37 +5,22 @@
 
 use std::ffi::c_int;
 
+use kvm_bindings::{kvm_pit_channel_state, kvm_pit_state2};
+
 use super::{kvm_reads, kvm_writes, real};
 use crate::{clock, main_thread};
 
 /// `KVM_GET_PIT2` and `KVM_SET_PIT2` of linux/kvm.h.
-const GET_PIT2: u64 = kvm_reads::<PitState>(0x9f);
-pub(super) const SET_PIT2: u64 = kvm_writes::<PitState>(0xa0);
+const GET_PIT2: u64 = kvm_reads::<kvm_pit_state2>(0x9f);
+pub(super) const SET_PIT2: u64 = kvm_writes::<kvm_pit_state2>(0xa0);
 const _: () = assert!(GET_PIT2 == 0x8070_ae9f && SET_PIT2 == 0x4070_aea0);
 
-/// `struct kvm_pit_channel_state`.
-#[derive(Clone, Copy, Default)]
-#[repr(C)]
-struct Channel {
-    /// The fields from `count` to `gate`.
-    registers: [u8; 16],
-    count_load_time: i64,
-}
-
-/// `struct kvm_pit_state2`.
-#[derive(Clone, Copy, Default)]
-#[repr(C)]
-pub(super) struct PitState {
-    channels: [Channel; 3],
-    flags: u32,
-    reserved: [u32; 9],
-}
-
-impl PitState {
-    /// Omits the load times, which QEMU converts between clocks and KVM overwrites.
-    fn settings(&self) -> ([[u8; 16]; 3], u32) {
-        (self.channels.map(|channel| channel.registers), self.flags)
+/// Omits the load times, which QEMU converts between clocks and KVM overwrites.
+fn settings(mut state: kvm_pit_state2) -> ([kvm_pit_channel_state; 3], u32) {
+    for channel in &mut state.channels {
+        channel.count_load_time = 0;
     }
+    (state.channels, state.flags)
 }
 
 /// Whether `KVM_SET_PIT2` would only restart the period.
@@ -45,13 +30,13 @@ impl PitState {
 ///
 /// # Safety
 /// `requested` must be readable.
-pub(super) unsafe fn is_redundant(descriptor: c_int, requested: *const PitState) -> bool {
+pub(super) unsafe fn is_redundant(descriptor: c_int, requested: *const kvm_pit_state2) -> bool {
     if !main_thread::is_current() || clock::last_pause().lost_ns > 0 {
         return false;
     }
-    let mut current = PitState::default();
+    let mut current = kvm_pit_state2::default();
     // SAFETY: `current` has the size that this request requires.
     let result = unsafe { real(descriptor, GET_PIT2, (&raw mut current).cast()) };
     // SAFETY: the caller guarantees it.
-    result == 0 && current.settings() == unsafe { requested.read() }.settings()
+    result == 0 && settings(current) == settings(unsafe { requested.read() })
 }

@@ -7,22 +7,14 @@ use std::cell::Cell;
 use std::ffi::c_int;
 use std::ptr::null_mut;
 
+use kvm_bindings::{KVM_EXIT_INTERNAL_ERROR, kvm_run};
+
 use super::{kvm, real};
 use crate::clock;
 
-/// `KVM_RUN` and `KVM_EXIT_INTERNAL_ERROR` of linux/kvm.h.
+/// `KVM_RUN` of linux/kvm.h.
 pub(crate) const RUN: u64 = kvm(0x80);
-const EXIT_INTERNAL_ERROR: u32 = 17;
 const _: () = assert!(RUN == 0xae80);
-
-/// The start of `struct kvm_run`, which is the first page of a vCPU's descriptor.
-#[repr(C)]
-struct Run {
-    _request_interrupt_window: u8,
-    immediate_exit: u8,
-    _padding: [u8; 6],
-    exit_reason: u32,
-}
 
 /// Keeps a held vCPU from spinning. QEMU's stop signal ends the sleep early.
 const HELD_SLEEP: libc::timespec = libc::timespec {
@@ -32,7 +24,7 @@ const HELD_SLEEP: libc::timespec = libc::timespec {
 
 thread_local! {
     /// QEMU runs each vCPU in a thread of its own.
-    static MAPPING: Cell<*mut Run> = const { Cell::new(null_mut()) };
+    static MAPPING: Cell<*mut kvm_run> = const { Cell::new(null_mut()) };
 }
 
 /// Handles `KVM_RUN`. A held vCPU returns with `EINTR`, as after a signal, and executes no instruction.
@@ -55,16 +47,16 @@ pub(super) fn run(descriptor: c_int) -> c_int {
     let result = unsafe { real(descriptor, RUN, null_mut()) };
     // SAFETY: the mapping is never removed.
     let exit_reason = unsafe { (&raw const (*run).exit_reason).read_volatile() };
-    if result == 0 && exit_reason == EXIT_INTERNAL_ERROR {
+    if result == 0 && exit_reason == KVM_EXIT_INTERNAL_ERROR {
         page.note_internal_error();
     }
     result
 }
 
 /// Returns the calling thread's `struct kvm_run`, and maps it at the first call.
-fn map(descriptor: c_int) -> Option<*mut Run> {
+fn map(descriptor: c_int) -> Option<*mut kvm_run> {
     if MAPPING.get().is_null() {
-        let (bytes, access) = (size_of::<Run>(), libc::PROT_READ | libc::PROT_WRITE);
+        let (bytes, access) = (size_of::<kvm_run>(), libc::PROT_READ | libc::PROT_WRITE);
         // SAFETY: a new mapping at an address of the kernel's choice.
         let run = unsafe { libc::mmap(null_mut(), bytes, access, libc::MAP_SHARED, descriptor, 0) };
         if run == libc::MAP_FAILED {

@@ -5,12 +5,13 @@ use std::ffi::c_int;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kemari_guest_clock::forward_ns;
+use kvm_bindings::{kvm_msr_entry, kvm_msrs};
 
 use super::{kvm, kvm_writes, real};
 use crate::clock;
 
 /// `KVM_SET_MSRS` and `KVM_GET_TSC_KHZ` of linux/kvm.h.
-pub(super) const SET_MSRS: u64 = kvm_writes::<MsrsHeader>(0x89);
+pub(super) const SET_MSRS: u64 = kvm_writes::<kvm_msrs>(0x89);
 const GET_TSC_KHZ: u64 = kvm(0xa3);
 const _: () = assert!(SET_MSRS == 0x4008_ae89 && GET_TSC_KHZ == 0xaea3);
 
@@ -20,33 +21,16 @@ const TSC: u32 = 0x10;
 /// Whether a vCPU has received its loaded TSC.
 static IS_SET: AtomicBool = AtomicBool::new(false);
 
-/// `struct kvm_msrs`, aligned for the entries that follow it.
-#[repr(C, align(8))]
-pub(super) struct MsrsHeader {
-    count: u32,
-    pad: u32,
-}
-
-/// `struct kvm_msr_entry`.
-#[repr(C)]
-struct MsrEntry {
-    index: u32,
-    reserved: u32,
-    data: u64,
-}
-
-const _: () = assert!(size_of::<MsrsHeader>() == 8 && size_of::<MsrEntry>() == 16);
-
 /// Adjusts the argument of `KVM_SET_MSRS`.
 ///
 /// # Safety
-/// `msrs` must be followed by `count` entries. `descriptor` must be a KVM vCPU.
-pub(super) unsafe fn advance_if_loading(descriptor: c_int, msrs: *mut MsrsHeader) {
+/// `msrs` must be followed by `nmsrs` entries. `descriptor` must be a KVM vCPU.
+pub(super) unsafe fn advance_if_loading(descriptor: c_int, msrs: *mut kvm_msrs) {
     let Some(ns) = loaded_ago_ns() else { return };
     // SAFETY: the caller guarantees valid arguments.
     let entries = unsafe {
-        let count = usize::try_from((*msrs).count).unwrap_or(0);
-        std::slice::from_raw_parts_mut(msrs.add(1).cast::<MsrEntry>(), count)
+        let count = usize::try_from((*msrs).nmsrs).unwrap_or(0);
+        std::slice::from_raw_parts_mut(msrs.add(1).cast::<kvm_msr_entry>(), count)
     };
     let Some(entry) = entries.iter_mut().find(|entry| entry.index == TSC) else {
         return;
@@ -66,10 +50,13 @@ pub(super) unsafe fn advance_if_loading(descriptor: c_int, msrs: *mut MsrsHeader
 /// KVM accepts `wanted` for the first vCPU and synchronizes the others with it.
 unsafe fn write_distant(descriptor: c_int, wanted: u64) {
     #[repr(C)]
-    struct OneMsr(MsrsHeader, MsrEntry);
+    struct OneMsr(kvm_msrs, kvm_msr_entry);
     let mut msrs = OneMsr(
-        MsrsHeader { count: 1, pad: 0 },
-        MsrEntry {
+        kvm_msrs {
+            nmsrs: 1,
+            ..kvm_msrs::default()
+        },
+        kvm_msr_entry {
             index: TSC,
             reserved: 0,
             data: wanted.wrapping_add(1 << 40),
