@@ -221,6 +221,7 @@ fn run_with<G: HostedVm>(
     let bitmap_files = (spec.machine.disks.iter())
         .map(|disk| disk.marks.clone())
         .collect();
+    let shared_dir = std::fs::File::open(spec.shared_dir()).ok();
     let mut engine = Engine {
         spec,
         id,
@@ -232,6 +233,7 @@ fn run_with<G: HostedVm>(
             definitions,
             fetcher: listener.fetcher(),
             bitmap_files,
+            shared_dir,
         },
         clock: HostClock,
         kernel: kernel_release().map_err(EngineError::Setup)?,

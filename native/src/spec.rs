@@ -381,6 +381,11 @@ pub struct UserLimits {
 }
 
 impl Spec {
+    /// The runtime directory that all engines of a host share.
+    pub fn shared_dir(&self) -> &std::path::Path {
+        self.runtime_dir.parent().unwrap_or(&self.runtime_dir)
+    }
+
     /// The guest's MAC addresses, indexed by interface number.
     ///
     /// # Panics

@@ -6,12 +6,13 @@ mod runtime;
 mod services;
 
 use std::cell::RefCell;
+use std::fs::File;
 use std::io;
 use std::marker::PhantomData;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Instant, SystemTime};
 
 pub use self::hypervisor::HostedVm;
 use crate::checkpoint::ScrubPace;
@@ -54,6 +55,8 @@ pub struct Host<G> {
     pub fetcher: Fetcher,
     /// The file of each bitmap in `platform`.
     pub bitmap_files: Vec<Option<PathBuf>>,
+    /// See [`Spec::shared_dir`]. Its modification time is that of the last request for the link.
+    pub shared_dir: Option<File>,
 }
 
 impl<G> Host<G> {
@@ -189,6 +192,17 @@ impl<G: HostedVm> Ports for Host<G> {
         }
         let cpus = std::thread::available_parallelism().map_or(1, usize::from);
         (cpus / CPUS_PER_WORKER).min(WORKERS_MAX)
+    }
+
+    fn request_link(&self) {
+        if let Some(directory) = &self.shared_dir {
+            // A lost request only delays a checkpoint.
+            let _ = directory.set_modified(SystemTime::now());
+        }
+    }
+
+    fn last_link_request(&self) -> Option<SystemTime> {
+        self.shared_dir.as_ref()?.metadata().ok()?.modified().ok()
     }
 
     /// An invalid variable only causes a warning, because the guest needs this engine.

@@ -152,7 +152,7 @@ impl<G: HostedVm> Runtime for Host<G> {
 
 /// The descriptor and poll flags of a link. The flags include writability only while output is queued.
 fn link_source(link: Option<&Link<Channel>>) -> (Option<BorrowedFd<'_>>, PollFlags) {
-    let flags = if link.is_some_and(Link::wants_write) {
+    let flags = if link.is_some_and(Link::awaits_room) {
         PollFlags::IN | PollFlags::OUT
     } else {
         PollFlags::IN

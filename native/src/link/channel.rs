@@ -10,7 +10,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use super::rdma::BackgroundClose;
 use super::secure::SecureStream;
 use super::{Transport, rdma};
-use crate::sys::send_queue::unsent_bytes;
+use crate::sys::send_queue::{limit_unsent_bytes, unsent_bytes};
 use crate::sys::smc;
 use crate::sys::tcp_info::{self, TcpInfo};
 
@@ -69,6 +69,12 @@ impl Transport for Channel {
 
     fn queued_bytes(&self) -> u32 {
         unsent_bytes(self.socket()).unwrap_or(0)
+    }
+
+    fn limit_queue(&self, bytes: Option<usize>) {
+        if let Err(error) = limit_unsent_bytes(self.socket(), bytes) {
+            tracing::debug!(%error, "failed to limit the send queue of the sync link");
+        }
     }
 
     fn tcp_info(&self) -> Option<TcpInfo> {

@@ -12,6 +12,7 @@ pub(crate) mod log_limiter;
 mod rate_limiter;
 mod rdma;
 pub mod secure;
+mod send_limits;
 mod transfer;
 mod transport;
 
@@ -20,6 +21,7 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::time::{Duration, Instant};
 
 use self::heartbeat::{HeartbeatMonitor, Verdict};
+use self::send_limits::Limited;
 use crate::clock::Clock;
 use crate::limits::HEARTBEAT;
 use crate::sys::tcp_info::TcpInfo;
@@ -40,6 +42,7 @@ pub use handshake::{HandshakeError, Opened, answer, call};
 pub(crate) use listener::parse_hello;
 pub use listener::{Accept, Fetcher, IncomingPeer, ListenError, Listener};
 pub use secure::{Key, KeyError, SecureError};
+pub use send_limits::SendLimits;
 pub use transport::Transport;
 
 /// Why a link failed or was closed.
@@ -147,6 +150,7 @@ pub struct Link<T> {
     /// Number of reads that found data.
     arrivals: u64,
     heartbeat: HeartbeatMonitor,
+    limits: SendLimits,
     /// Declared after `transport`, so that it is dropped later.
     _close: Option<rdma::BackgroundClose>,
 }
@@ -173,6 +177,7 @@ impl<T: Transport> Link<T> {
             progress: ((0, false), now),
             arrivals: 0,
             heartbeat,
+            limits: SendLimits::default(),
         }
         .with_protocol(PROTOCOL_MIN)
     }
@@ -209,9 +214,21 @@ impl<T: Transport> Link<T> {
         }
     }
 
-    /// Whether the send queue or the transport has unsent data. If so, poll the link for writability.
+    /// Whether the send queue or the transport has unsent data.
     pub fn wants_write(&self) -> bool {
         !self.outgoing.is_empty() || self.transport.wants_write()
+    }
+
+    /// Whether the event loop should poll the link for writability.
+    pub fn awaits_room(&self) -> bool {
+        self.wants_write() && self.limits.allowance != Some(0)
+    }
+
+    /// Replaces the limits. The caller must renew an allowance, because no event signals its end.
+    pub fn limit(&mut self, limits: SendLimits) {
+        if std::mem::replace(&mut self.limits, limits).queue_bytes != limits.queue_bytes {
+            self.transport.limit_queue(limits.queue_bytes);
+        }
     }
 
     /// Writes as much as possible. Returns `Pending` while unsent data remains. `body` may be reused once `outgoing` is
@@ -220,7 +237,17 @@ impl<T: Transport> Link<T> {
     /// # Errors
     /// [`LinkError::Io`].
     pub fn flush(&mut self, body: &[u8]) -> Result<Progress, LinkError> {
-        let progress = self.outgoing.write_to(&mut self.transport, body)?;
+        let transport = &mut self.transport;
+        let progress = match &mut self.limits.allowance {
+            Some(allowance) => self.outgoing.write_to(
+                &mut Limited {
+                    transport,
+                    allowance,
+                },
+                body,
+            )?,
+            None => self.outgoing.write_to(transport, body)?,
+        };
         if progress == Progress::Pending {
             return Ok(progress);
         }
@@ -322,6 +349,7 @@ impl<T: Transport> Link<T> {
         clock: &impl Clock,
         mut meanwhile: impl FnMut(),
     ) -> Result<(), LinkError> {
+        self.limits.allowance = None;
         self.progress = (self.written(), clock.now());
         while self.flush(body)? == Progress::Pending {
             meanwhile();

@@ -23,6 +23,9 @@ pub trait Transport: Read + Write {
         0
     }
 
+    /// Limits those bytes, if the transport can. `None` restores the host's default.
+    fn limit_queue(&self, _bytes: Option<usize>) {}
+
     /// The kernel's view of the connection, or `None` if that is unknown.
     fn tcp_info(&self) -> Option<TcpInfo> {
         None

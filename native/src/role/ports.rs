@@ -1,6 +1,7 @@
 //! The interface between the roles and their environment. `host/` and the simulator implement it.
 
 use std::io;
+use std::time::SystemTime;
 
 use super::{BufferSizes, SecondaryBuffers};
 use crate::checkpoint::ScrubPace;
@@ -126,6 +127,14 @@ pub trait Ports {
     /// The number of threads that help to encode a large checkpoint.
     fn encoding_workers(&self) -> usize {
         0
+    }
+
+    /// Asks the initial syncs of this host to yield the link for a moment.
+    fn request_link(&self) {}
+
+    /// The time of the last such request by any engine of this host.
+    fn last_link_request(&self) -> Option<SystemTime> {
+        None
     }
 
     /// How fast a primary compares the replica's RAM with the guest's.

@@ -105,10 +105,8 @@ pub(super) fn allocate(
         Use::ColdStart | Use::Standby => 0,
     };
     let available = || (purpose != Use::ColdStart).then(|| available::read(Path::new("/")))?;
-    // All engines of a host share this directory.
-    let shared_dir = spec.runtime_dir.parent().unwrap_or(&spec.runtime_dir);
     let numa = spec.machine.host_tuning.numa.as_ref();
-    allocate_within(name, bytes, spare, numa, shared_dir, available)
+    allocate_within(name, bytes, spare, numa, spec.shared_dir(), available)
 }
 
 /// Fails as soon as the unallocated rest and `spare` exceed the `available` memory.

@@ -118,6 +118,32 @@ fn exchanges_frames_over_tcp_and_tls() {
     }
 }
 
+#[test]
+fn allowance_delays_a_frame_but_not_a_blocking_write() {
+    let folder = folder();
+    for choice in [TransportChoice::Plain, tls(folder.path(), 1)] {
+        let (mut client, mut server) = links(&choice);
+        let before = client.outgoing.bytes_written();
+        client
+            .encoder()
+            .control(ControlKind::Input, 1, 1, &[7; 3000]);
+        for written in [1000, 2000] {
+            client.limit(SendLimits {
+                allowance: Some(1000),
+                queue_bytes: Some(64 << 10),
+            });
+            assert!(client.awaits_room());
+            assert_eq!(client.flush(&[]).expect("flush"), Progress::Pending);
+            assert_eq!(client.outgoing.bytes_written() - before, written);
+            assert!(!client.awaits_room());
+        }
+        client
+            .flush_all(&[], TIMEOUT, &crate::clock::HostClock, || {})
+            .expect("flush");
+        assert_eq!(next_payload(&mut server), [7; 3000]);
+    }
+}
+
 /// Frames that each side sends, 12 KiB each: more than both sockets hold.
 const FRAME_COUNT: usize = 4000;
 

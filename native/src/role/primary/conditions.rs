@@ -221,6 +221,7 @@ impl<P: Ports> Primary<P> {
             self.ingress.next_poll(now),
             sync.and_then(|sync| sync.next(now)).filter(|_| may_send()),
             sync.and_then(InitialSync::throttle_due),
+            sync.and_then(InitialSync::pace_due),
             self.checkpoint_due(),
             self.comparison.deadline(),
             self.scrub_due(),

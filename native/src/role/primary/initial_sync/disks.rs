@@ -63,6 +63,9 @@ impl InitialSync {
         self.disk_pending = disk_pending;
         self.disk_total_bytes = self.disk_total_bytes.max(disk_pending);
         let stalled_round = (has_bulk.then(|| self.stalled_disk_round(engine.now()))).flatten();
+        // A resync that cannot keep up first takes back its share of the link.
+        let stalled_round = stalled_round.filter(|_| !self.stop_yielding(parts));
+        let disks = parts.guest.disks();
         if let Some(copies) = disks.begun() {
             let payload = encode_copies(&copies);
             parts

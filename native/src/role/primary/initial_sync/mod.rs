@@ -2,12 +2,14 @@
 
 mod chunks;
 mod disks;
+mod pace;
 mod test_restore;
 mod throttle;
 
 use std::time::{Duration, Instant};
 
 use self::chunks::ChunkCosts;
+use self::pace::Pace;
 use self::test_restore::TestRestoreStage;
 use self::throttle::{Convergence, Round, THROTTLE_MAX_PERCENT, Throttle, Verdict};
 use super::epoch::Pages;
@@ -19,6 +21,7 @@ use crate::fault::{Fault, is_injected};
 use crate::guest::dirty::Purpose;
 use crate::guest::{Devices, Memory, SaveReadiness};
 use crate::limits::PAGE_BYTES;
+use crate::link::SendLimits;
 use crate::page_set::PageSet;
 
 /// Pre-copy ends when the remaining pages fit in this fraction (1/N) of the staging area.
@@ -57,12 +60,14 @@ pub struct InitialSync {
     disk_round_start: Instant,
     /// Earliest time for the next disk batch or chunk of RAM under `resync_rate`.
     next_send: Instant,
-    /// `resync_rate` applies to RAM, because the rounds still shrink under it.
+    /// `resync_rate` and the pace apply to RAM, because the rounds still shrink under them.
     limits_ram: bool,
     /// No disk batch was ready. The disk reader wakes the event loop when it has one.
     awaits_disk_batch: bool,
     test_restore: TestRestoreStage,
     chunks: ChunkCosts,
+    /// `None` once the sync has become too urgent to yield the link.
+    pace: Option<Pace>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -113,6 +118,7 @@ impl InitialSync {
             awaits_disk_batch: false,
             test_restore: TestRestoreStage::NotStarted,
             chunks: ChunkCosts::new(compression),
+            pace: Some(Pace::new(link_bytes, now)),
         }
     }
 
@@ -147,6 +153,36 @@ impl InitialSync {
             return (self.next_send > now).then_some(self.next_send);
         }
         Some(self.next_send.max(now))
+    }
+
+    /// When the link needs its next allowance.
+    pub fn pace_due(&self) -> Option<Instant> {
+        (self.pace.as_ref().filter(|pace| pace.is_yielding())).map(Pace::due)
+    }
+
+    /// Yields the link to the checkpoints of other guests, unless clients or a switchover wait for this replica.
+    fn share_link<P: Ports>(&mut self, engine: &Engine<P>, parts: &mut Checkpoints<P>) {
+        if !parts.output.is_solo() || parts.guest.lifecycle.is_demoting() {
+            self.stop_yielding(parts);
+        }
+        let now = engine.now();
+        if let Some(pace) = self.pace.as_mut().filter(|pace| now >= pace.due())
+            && let Some(link) = parts.peer.sender()
+        {
+            link.limit(pace.update(
+                link.outgoing.bytes_written(),
+                engine.ports.last_link_request(),
+                now,
+            ));
+        }
+    }
+
+    /// Takes an equal share of the link from now on. Returns whether the sync has yielded before.
+    fn stop_yielding<P: Ports>(&mut self, parts: &mut Checkpoints<P>) -> bool {
+        if let Some(link) = parts.peer.sender() {
+            link.limit(SendLimits::default());
+        }
+        self.pace.take().is_some_and(|pace| pace.has_yielded())
     }
 
     /// Whether the throttle pauses the guest at `now`. The throttle is off during the test restore.
@@ -233,7 +269,7 @@ impl InitialSync {
             // The limit exists to protect other traffic. It must neither throttle the guest nor leave it unprotected.
             tracing::info!(
                 left,
-                "the guest dirties memory faster than resync_rate allows; sending the rest without a limit"
+                "the guest dirties memory faster than the limited initial sync sends it; sending the rest without a limit"
             );
             self.limits_ram = false;
             Verdict::Continue
@@ -272,6 +308,7 @@ impl InitialSync {
         engine: &mut Engine<P>,
         parts: &mut Checkpoints<P>,
     ) -> Result<Option<Duration>, Failure> {
+        self.share_link(engine, parts);
         let must_wait = !parts.peer.is_idle()
             || !self.is_sending()
             // The disk writes of an earlier epoch are still being written back. The new replica would miss them.
@@ -343,7 +380,12 @@ impl InitialSync {
             parts.guest.lifecycle.is_demoting(),
             parts.peer.bytes_encoded(),
         );
-        match self.end_round(left, (is_demoting, is_limited), link_bytes, engine.now()) {
+        let is_limited = is_limited || self.pace.as_ref().is_some_and(Pace::has_yielded);
+        let verdict = self.end_round(left, (is_demoting, is_limited), link_bytes, engine.now());
+        if verdict != Verdict::Continue || !self.limits_ram || self.throttle_percent() > 0 {
+            self.stop_yielding(parts);
+        }
+        match verdict {
             Verdict::Continue => return Ok(None),
             Verdict::StopAndCopy => {}
             Verdict::Abort => {

@@ -17,6 +17,8 @@ const PROMPT_MAX: Duration = Duration::from_millis(20);
 const LATE: Duration = Duration::from_millis(100);
 /// A shorter time on the link may be a delayed TCP acknowledgement.
 const LATE_ON_LINK: Duration = Duration::from_millis(50);
+/// After this time on the link, a checkpoint asks the initial syncs of its host to yield.
+const CONGESTED: Duration = Duration::from_millis(10);
 /// A longer wait is counted before it ends.
 const LONG: Duration = Duration::from_secs(1);
 /// A transaction of this size measures the link's rate.
@@ -207,6 +209,14 @@ impl DelayMeter {
             self.judge(self.wait.as_ref().filter(|_| waited >= LONG)?, sample.tcp?)?;
         self.wait.as_mut()?.counted += added;
         Some((cause, added))
+    }
+
+    /// Whether the checkpoint is still on the link after more time than the distance explains.
+    pub fn is_congested(&self, sample: &Sample) -> bool {
+        (self.wait.as_ref().zip(sample.tcp)).is_some_and(|(wait, tcp)| {
+            matches!(wait.place, Place::Link)
+                && wait.spent[Place::Link as usize] >= CONGESTED + 2 * tcp.min_rtt
+        })
     }
 
     fn awaits(&self, awaited: Awaited) -> bool {

@@ -121,6 +121,9 @@ impl<P: Ports> Peer<P> {
         if let Some((cause, delay)) = self.delay.prompt(now, &sample) {
             engine.statistics.delays.add_part(cause, delay);
         }
+        if self.delay.is_congested(&sample) {
+            engine.ports.request_link();
+        }
     }
 
     /// Enforces the timeouts, and sends a heartbeat if one is due.

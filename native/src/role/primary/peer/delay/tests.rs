@@ -178,3 +178,24 @@ fn long_wait_is_counted_once_and_before_it_ends() {
     let (_, rest) = meter.stored(end, || Some(DELIVERED)).expect("a delay");
     assert_eq!(counted + rest, ms(9000));
 }
+
+#[test]
+fn only_a_checkpoint_that_stays_on_the_link_shows_congestion() {
+    let distant = TcpInfo {
+        min_rtt: ms(40),
+        ..SENDING
+    };
+    for (tcp, time, expected) in [
+        (SENDING, 5, false),
+        (SENDING, 50, true),
+        (DELIVERED, 50, false),
+        (distant, 50, false),
+    ] {
+        let (mut meter, began) = (DelayMeter::default(), Instant::now());
+        meter.sent(8000, began);
+        prompt(&mut meter, began, ms(time), |at| {
+            over(if at < ms(2) { SENDING } else { tcp })
+        });
+        assert_eq!(meter.is_congested(&over(tcp)), expected, "{time} {tcp:?}");
+    }
+}
