@@ -22,6 +22,16 @@ test('status shows the pause reason and the guest clock lag', () => {
   expect(lines).toContain("  guest time   0 ms behind the host's");
 });
 
+test.for([
+  ['link', 'waits for the sync link or the secondary'],
+  ['later-cause', 'later-cause'],
+] as const)('status shows a slowdown with the cause %s', ([cause, text]) => {
+  const engine = { ...primary, slowdown: { cause, percent: 64 } };
+  expect(describeInstance({ resource: 'vm1', node: 'n1', engine }).split('\n')).toContain(
+    `  slowdown     the guest loses 64% of its time, mainly to ${text}`,
+  );
+});
+
 test('status shows when output was suspended', () => {
   const engine = { ...primary, state: 'frozen' as const };
   const frozen = {

@@ -93,6 +93,10 @@ async function measureGrowth(nodes: 2 | 4, settings: Settings, results: Results)
     const { bystander_freezes } = many.recovery;
     if (bystander_freezes !== undefined) results.figure('bystander_freezes', bystander_freezes);
     results.accel = await fleet.accel();
+    if (bystander_freezes) {
+      await fleet.lab.down({ keepLogs: true });
+      console.error(`guests on healthy nodes froze: the logs are in ${fleet.lab.run}`);
+    }
   });
 }
 
