@@ -111,3 +111,24 @@ fn both_sides_report_a_silent_link_before_it_times_out() {
         pair.stop();
     });
 }
+
+#[test]
+fn a_stall_of_both_engines_keeps_the_link() {
+    in_guest_lab(|lab| {
+        let mut primary = spec(lab, 1);
+        primary["limits"]["ack_timeout_ms"] = json!(3000);
+        let mut pair = Pair::start(&primary, &spec(lab, 2));
+        pair.first.take_events();
+        pair.second.suspend();
+        pair.first.wait_event("peer-silent");
+        pair.first.suspend();
+        std::thread::sleep(std::time::Duration::from_secs(4));
+        pair.first.signal(Signal::CONT);
+        // The primary checks its timeouts before it answers a command.
+        outdate(&pair.first, 1).expect_err("a primary has no replica to outdate");
+        pair.second.signal(Signal::CONT);
+        pair.traffic.wait_progress(20);
+        assert_eq!(connections(&pair.first.status()), 1);
+        pair.traffic.finish();
+    });
+}

@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::limits::APPLY_TIMEOUT;
+use crate::limits::{APPLY_TIMEOUT, HEARTBEAT};
 
 /// Assumed rate of a slow secondary: 256 MiB/s.
 const APPLIED_PAGES_PER_SECOND: u64 = 1 << 16;
@@ -26,12 +26,24 @@ pub(super) struct AckTimeout {
     pages: usize,
     /// The last sample of the kernel's send queue during this wait.
     queued_bytes: u32,
+    last_check: Option<Instant>,
+    /// The end and the length of this engine's last stall.
+    stall: Option<(Instant, Duration)>,
 }
 
 impl AckTimeout {
     /// Records that the secondary is still applying a transaction.
     pub(super) fn record_progress(&mut self, now: Instant) {
         self.last_progress = Some(now);
+    }
+
+    /// Call this in every iteration of the event loop. A stall of this engine does not count against the secondary, whose ack
+    /// may be unread. The secondary may also have stalled for the same reason.
+    pub(super) fn watch_stall(&mut self, now: Instant) {
+        let gap = now.saturating_duration_since(self.last_check.replace(now).unwrap_or(now));
+        if gap > HEARTBEAT {
+            self.stall = Some((now, gap));
+        }
     }
 
     /// Counts a shrinking send queue as progress.
@@ -67,13 +79,28 @@ impl AckTimeout {
         let idle = self
             .last_progress
             .map_or(waited, |at| now.saturating_duration_since(at).min(waited));
-        idle >= timeout || waited >= timeout.max(APPLY_TIMEOUT)
+        let stalled = self.stall.map_or(Duration::ZERO, |(end, length)| {
+            idle.saturating_sub(now.saturating_duration_since(end))
+                .min(length)
+        });
+        idle >= timeout + stalled || waited >= timeout.max(APPLY_TIMEOUT)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn own_stall_does_not_count() {
+        let (mut timer, began, s) = (AckTimeout::default(), Instant::now(), Duration::from_secs);
+        timer.watch_stall(began + s(1));
+        timer.watch_stall(began + s(11));
+        let is_over = |from, now| timer.is_over(s(now - from), s(3), began + s(now));
+        for (from, end) in [(0, 13), (5, 14), (20, 23)] {
+            assert!(!is_over(from, end - 1) && is_over(from, end), "{from}");
+        }
+    }
 
     #[test]
     fn write_timeout_grows_with_the_transaction_size() {

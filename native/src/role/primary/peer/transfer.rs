@@ -140,6 +140,7 @@ impl<P: Ports> Peer<P> {
             engine.spec.ack_timeout(),
             engine.now(),
         );
+        timer.watch_stall(now);
         let silent = |what, waited| Err(LinkError::Silent { what, waited });
         let stalled = link.stalled(now);
         if let Some((waited, now)) = output.ack_wait(link.sent_at_most(), &engine.clock) {
