@@ -25,7 +25,7 @@ use self::send_limits::Limited;
 use crate::clock::Clock;
 use crate::limits::HEARTBEAT;
 use crate::sys::tcp_info::TcpInfo;
-use crate::wire::limits::PROTOCOL_MIN;
+use crate::wire::limits::{HEADER_BYTES, PROTOCOL_MIN};
 use crate::wire::{
     ControlKind, Encoder, Filled, FrameError, FrameReader, Outgoing, Progress, Refuse, SendState,
 };
@@ -315,6 +315,8 @@ impl<T: Transport> Link<T> {
     /// Sends a heartbeat even if none is due, unless other data is queued.
     pub fn send_heartbeat_now(&mut self, generation: u64, epoch: u64) {
         if !self.wants_write() {
+            // Nothing renews the allowance during a long operation.
+            self.limits.allowance = self.limits.allowance.map(|bytes| bytes.max(HEADER_BYTES));
             self.encoder()
                 .control(ControlKind::Heartbeat, generation, epoch, &[]);
             if let Err(error) = self.flush(&[]) {
@@ -372,7 +374,7 @@ impl<T: Transport> Link<T> {
     /// How long sending has made no progress. Call this in every event loop iteration to keep the result accurate.
     pub fn stalled(&mut self, now: Instant) -> Duration {
         let written = self.written();
-        if !self.wants_write() || written != self.progress.0 {
+        if !self.awaits_room() || written != self.progress.0 {
             self.progress = (written, now);
         }
         now.saturating_duration_since(self.progress.1)

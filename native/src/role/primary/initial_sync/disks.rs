@@ -33,7 +33,11 @@ impl InitialSync {
             seconds,
             left: pages(self.disk_pending),
         };
-        let is_stalled = !is_first && self.disk_pending > self.began.disk_pending / 10 * 9;
+        // A resync that barely keeps up first takes back its share of the link.
+        let was_yielding =
+            !is_first && self.disk_pending > self.began.disk_pending / 2 && self.stop_yielding();
+        let is_stalled =
+            !is_first && !was_yielding && self.disk_pending > self.began.disk_pending / 10 * 9;
         (self.began.copied, self.began.disk_pending) = (self.copied, self.disk_pending);
         self.disk_round_start = now;
         is_stalled.then_some(round)
@@ -63,9 +67,25 @@ impl InitialSync {
         self.disk_pending = disk_pending;
         self.disk_total_bytes = self.disk_total_bytes.max(disk_pending);
         let stalled_round = (has_bulk.then(|| self.stalled_disk_round(engine.now()))).flatten();
-        // A resync that cannot keep up first takes back its share of the link.
-        let stalled_round = stalled_round.filter(|_| !self.stop_yielding(parts));
-        let disks = parts.guest.disks();
+        if let Some(round) = stalled_round {
+            // A user who limits the resync rate gives the guest priority, so do not throttle it.
+            let is_slowed = engine.tuning.resync_mib_per_s > 0;
+            let is_throttled = !is_slowed && self.convergence.increase_throttle(round);
+            let speed = if is_slowed {
+                "the resync_rate limit"
+            } else {
+                "the resync throughput"
+            };
+            let then = if is_throttled {
+                "throttling the guest until the initial sync completes"
+            } else {
+                "the guest is unprotected until it writes less"
+            };
+            engine.report_error(format!(
+                "guest disk writes exceed {speed} to {}; {then}",
+                parts.peer.name()
+            ));
+        }
         if let Some(copies) = disks.begun() {
             let payload = encode_copies(&copies);
             parts
@@ -89,25 +109,6 @@ impl InitialSync {
             return Ok(false);
         }
         self.awaits_disk_batch = is_bulk_phase;
-        if let Some(round) = stalled_round {
-            // A user who limits the resync rate gives the guest priority, so do not throttle it.
-            let is_slowed = engine.tuning.resync_mib_per_s > 0;
-            let is_throttled = !is_slowed && self.convergence.increase_throttle(round);
-            let speed = if is_slowed {
-                "the resync_rate limit"
-            } else {
-                "the resync throughput"
-            };
-            let then = if is_throttled {
-                "throttling the guest until the initial sync completes"
-            } else {
-                "the guest is unprotected until it writes less"
-            };
-            engine.report_error(format!(
-                "guest disk writes exceed {speed} to {}; {then}",
-                parts.peer.name()
-            ));
-        }
         Ok(!is_bulk_phase)
     }
 

@@ -60,7 +60,7 @@ pub struct InitialSync {
     disk_round_start: Instant,
     /// Earliest time for the next disk batch or chunk of RAM under `resync_rate`.
     next_send: Instant,
-    /// `resync_rate` and the pace apply to RAM, because the rounds still shrink under them.
+    /// `resync_rate` applies to RAM, because the rounds still shrink under it.
     limits_ram: bool,
     /// No disk batch was ready. The disk reader wakes the event loop when it has one.
     awaits_disk_batch: bool,
@@ -163,25 +163,23 @@ impl InitialSync {
     /// Yields the link to the checkpoints of other guests, unless clients or a switchover wait for this replica.
     fn share_link<P: Ports>(&mut self, engine: &Engine<P>, parts: &mut Checkpoints<P>) {
         if !parts.output.is_solo() || parts.guest.lifecycle.is_demoting() {
-            self.stop_yielding(parts);
+            self.stop_yielding();
         }
-        let now = engine.now();
-        if let Some(pace) = self.pace.as_mut().filter(|pace| now >= pace.due())
-            && let Some(link) = parts.peer.sender()
-        {
-            link.limit(pace.update(
-                link.outgoing.bytes_written(),
-                engine.ports.last_link_request(),
-                now,
-            ));
+        let (now, Some(link)) = (engine.now(), parts.peer.sender()) else {
+            return;
+        };
+        match &mut self.pace {
+            Some(pace) if now >= pace.due() => {
+                let request = engine.ports.last_link_request();
+                link.limit(pace.update(link.outgoing.bytes_written(), request, now));
+            }
+            Some(_) => {}
+            None => link.limit(SendLimits::default()),
         }
     }
 
     /// Takes an equal share of the link from now on. Returns whether the sync has yielded before.
-    fn stop_yielding<P: Ports>(&mut self, parts: &mut Checkpoints<P>) -> bool {
-        if let Some(link) = parts.peer.sender() {
-            link.limit(SendLimits::default());
-        }
+    fn stop_yielding(&mut self) -> bool {
         self.pace.take().is_some_and(|pace| pace.has_yielded())
     }
 
@@ -265,11 +263,14 @@ impl InitialSync {
             seconds,
             left,
         };
-        let verdict = if is_limited && self.convergence.is_stalled(round) {
+        let is_stalled = self.convergence.is_stalled(round);
+        let verdict = if is_stalled && self.stop_yielding() {
+            Verdict::Continue
+        } else if is_stalled && is_limited {
             // The limit exists to protect other traffic. It must neither throttle the guest nor leave it unprotected.
             tracing::info!(
                 left,
-                "the guest dirties memory faster than the limited initial sync sends it; sending the rest without a limit"
+                "the guest dirties memory faster than resync_rate allows; sending the rest without a limit"
             );
             self.limits_ram = false;
             Verdict::Continue
@@ -380,12 +381,7 @@ impl InitialSync {
             parts.guest.lifecycle.is_demoting(),
             parts.peer.bytes_encoded(),
         );
-        let is_limited = is_limited || self.pace.as_ref().is_some_and(Pace::has_yielded);
-        let verdict = self.end_round(left, (is_demoting, is_limited), link_bytes, engine.now());
-        if verdict != Verdict::Continue || !self.limits_ram || self.throttle_percent() > 0 {
-            self.stop_yielding(parts);
-        }
-        match verdict {
+        match self.end_round(left, (is_demoting, is_limited), link_bytes, engine.now()) {
             Verdict::Continue => return Ok(None),
             Verdict::StopAndCopy => {}
             Verdict::Abort => {
@@ -397,6 +393,8 @@ impl InitialSync {
                 return Err(Failure::Sync(why, None));
             }
         }
+        self.stop_yielding();
+        self.share_link(engine, parts);
         let readiness = parts.prepare_save(engine).map_err(Failure::Save)?;
         let SaveReadiness::Ready(stopping_for) = readiness else {
             return Ok(None);

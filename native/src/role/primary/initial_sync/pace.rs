@@ -15,7 +15,7 @@ const RATE_MIN: u64 = 64 << 10;
 const TICK: Duration = Duration::from_millis(10);
 /// A request holds for this long. A waiting checkpoint repeats it with each prompt.
 const REQUEST_TIME: Duration = Duration::from_millis(60);
-/// The rate is measured over this much time without yielding.
+/// The rate is measured over this much time without yielding, from the first byte.
 const WINDOW: Duration = Duration::from_millis(250);
 /// After yielding for this long, a sync measures its rate again. The old rate may be that of zero pages.
 const RATE_LIFETIME: Duration = Duration::from_secs(5);
@@ -79,7 +79,7 @@ impl Pace {
         let sent = written.saturating_sub(std::mem::replace(&mut self.written, written));
         if self.is_yielding {
             self.credit = self.credit.saturating_sub(elapsed);
-        } else {
+        } else if sent > 0 || self.window.0 > 0 {
             self.window = (self.window.0 + sent, self.window.1 + elapsed);
         }
         if self.window.1 >= WINDOW {
@@ -95,7 +95,7 @@ impl Pace {
         self.has_yielded |= self.is_yielding;
         SendLimits {
             allowance: (self.is_yielding)
-                .then(|| bytes_in(TICK, (self.rate / SHARE).max(RATE_MIN))),
+                .then(|| bytes_in(elapsed.min(REQUEST_TIME), (self.rate / SHARE).max(RATE_MIN))),
             queue_bytes: Some(bytes_in(QUEUE_TIME, self.rate).max(QUEUE_MIN_BYTES)),
         }
     }
@@ -138,7 +138,7 @@ mod tests {
 
     #[test]
     fn endless_requests_do_not_keep_a_sync_at_the_rate_of_its_zero_pages() {
-        let sent = run(|tick| if tick < 50 { 0 } else { 60_000 }, |_| true);
+        let sent = run(|tick| if tick < 50 { 60 } else { 60_000 }, |_| true);
         assert!(sent[50..].iter().all(|&bytes| bytes > 0));
         assert!(sent[600..].iter().all(|&bytes| bytes >= 10_000));
         assert!(sent[600..].iter().sum::<usize>() < 600 * 15_000);

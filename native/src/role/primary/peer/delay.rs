@@ -214,7 +214,10 @@ impl DelayMeter {
     /// Whether the checkpoint is still on the link after more time than the distance explains.
     pub fn is_congested(&self, sample: &Sample) -> bool {
         (self.wait.as_ref().zip(sample.tcp)).is_some_and(|(wait, tcp)| {
-            matches!(wait.place, Place::Link)
+            // A small checkpoint on an empty link only waits for a delayed TCP acknowledgement.
+            let has_queue = wait.bytes >= LARGE_BYTES || tcp.rtt >= tcp.min_rtt + CONGESTED / 2;
+            has_queue
+                && matches!(wait.place, Place::Link)
                 && wait.spent[Place::Link as usize] >= CONGESTED + 2 * tcp.min_rtt
         })
     }

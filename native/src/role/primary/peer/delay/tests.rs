@@ -181,14 +181,26 @@ fn long_wait_is_counted_once_and_before_it_ends() {
 
 #[test]
 fn only_a_checkpoint_that_stays_on_the_link_shows_congestion() {
-    let distant = TcpInfo {
-        min_rtt: ms(40),
+    let queued = TcpInfo {
+        rtt: ms(60),
         ..SENDING
     };
+    let distant = TcpInfo {
+        min_rtt: ms(40),
+        ..queued
+    };
     for (tcp, time, expected) in [
-        (SENDING, 5, false),
-        (SENDING, 50, true),
-        (DELIVERED, 50, false),
+        (SENDING, 50, false),
+        (queued, 5, false),
+        (queued, 50, true),
+        (
+            TcpInfo {
+                rtt: ms(60),
+                ..DELIVERED
+            },
+            50,
+            false,
+        ),
         (distant, 50, false),
     ] {
         let (mut meter, began) = (DelayMeter::default(), Instant::now());
