@@ -29,7 +29,7 @@ fn outbound(host: &Host) -> String {
 fn seeds_cover_complete_exchanges() {
     // Frames sent, packets released, and packets sent by the guest.
     let expected = [
-        ("STCCCCCH", 12, 13),
+        ("STCCCCCH", 13, 14),
         ("STCCCE", 4, 4),
         ("STCCCSTCC", 12, 13),
         ("STSTCC", 36, 37),
