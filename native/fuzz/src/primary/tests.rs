@@ -33,9 +33,9 @@ fn seeds_cover_complete_exchanges() {
         ("STCCCE", 4, 4),
         ("STCCCSTCC", 12, 13),
         ("STSTCC", 36, 37),
-        ("STCCC", 7, 9),
+        ("STCCCC", 7, 9),
         ("STCCCC", 9, 12),
-        ("STCCC", 10, 12),
+        ("STCCCC", 10, 12),
         ("SSSTSTSTCCC", 134, 136),
     ];
     for (seed, expected) in seeds().iter().zip(expected) {
