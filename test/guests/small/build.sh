@@ -1,11 +1,13 @@
 #!/bin/bash
-# Builds the test guest: cache/guest/vmlinuz (Debian's cloud kernel, unpacked, never installed) and
+# Builds the test guest: cache/guest/vmlinuz (Debian 12's cloud kernel, unpacked, never installed) and
 # cache/guest/initrd.gz (busybox, the modules of its devices and the power button, init, the
 # service, the clock watcher). Does nothing when the inputs have not changed.
 # usage: build.sh [OUTPUT-FOLDER [KERNEL-METAPACKAGE]]
-set -euo pipefail
+set -Eeuo pipefail
 here=$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")
-output=${1:-$here/../../../cache/guest}
+# shellcheck source=test/guests/debian/base.sh
+. "$here/../debian/base.sh"
+output=$(readlink -m "${1:-$here/../../../cache/guest}")
 metapackage=${2:-linux-image-cloud-amd64}
 # In load order.
 modules=(
@@ -20,6 +22,7 @@ optional_modules=(
 )
 
 say() { echo "guest: $*" >&2; }
+trap 'say "line $LINENO of $0 failed: $BASH_COMMAND"' ERR
 
 key=$( (echo "$metapackage" && cat "$here/build.sh" "$here/init" "$here"/*.[ch] "$here"/clock/*.c) | sha256sum | cut -d' ' -f1)
 if [ -s "$output/vmlinuz" ] && [ -s "$output/initrd.gz" ] && [ "$(cat "$output/key" 2>/dev/null)" = "$key" ]; then
@@ -29,21 +32,35 @@ mkdir -p "$output"
 work=$(mktemp -d "$output/build.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 
-kernel_package() { apt-cache depends "$metapackage" 2>/dev/null | awk '/Depends: linux-image-/ { print $2; exit }'; }
+# Download as root: apt's sandbox user cannot write to this directory and would print a warning.
+apt=(-qq -o APT::Sandbox::User=root)
+# The guest has the same kernel on every host. Another release gets it through private package lists.
+host_release=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
+if [ "$host_release" != "$release" ]; then
+	url=$(release=$host_release mirror)
+	mkdir -p "$work/lists/partial"
+	echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] ${url:-http://deb.debian.org/debian} $release main" >"$work/sources.list"
+	apt+=(
+		-o "Dir::Etc::SourceList=$work/sources.list" -o Dir::Etc::SourceParts=/nonexistent -o "Dir::State::Lists=$work/lists"
+		-o Dir::State::Status=/dev/null -o "Dir::Cache=$work" -o Acquire::Languages=none
+	)
+fi
+
+# Prints nothing if apt does not know the metapackage.
+kernel_package() { apt-cache "${apt[@]}" depends "$metapackage" 2>/dev/null | awk '/Depends: linux-image-/ { print $2; exit }' || true; }
 package=$(kernel_package)
 if [ -z "$package" ]; then
 	say "apt has no package lists: updating them"
-	apt-get -qq update
+	apt-get "${apt[@]}" update
 	package=$(kernel_package)
 fi
 [ -n "$package" ] || { say "apt does not know $metapackage: check /etc/apt/sources.list"; exit 1; }
 
 say "downloading $package"
-# Download as root: apt's sandbox user cannot write to this directory and would print a warning.
-download() { (cd "$work" && apt-get -qq -o APT::Sandbox::User=root download "$package"); }
+download() { (cd "$work" && apt-get "${apt[@]}" download "$package"); }
 if ! download 2>"$work/apt.log"; then
 	say "the package lists are old: updating them"
-	apt-get -qq update
+	apt-get "${apt[@]}" update
 	package=$(kernel_package)
 	download
 fi
