@@ -38,29 +38,23 @@ jobs:
       fail-fast: false
       matrix:
         step: ${{ fromJSON(needs.plan.outputs.steps) }}
-    container:
-      # Debian 12 with rustup.
-      image: rust:1-bookworm
-      # The tests need /dev/kvm, namespaces and an init that reaps orphans.
-      # The overlays of the test nodes cannot store their files in the container's own overlay.
-      options: --privileged --init --volume /tmp --volume /var/tmp
     steps:
       - uses: actions/checkout@v5
         with:
           # The suite upgrade builds the earlier releases.
           fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-node@v5
-        with:
-          node-version: 20
-      - run: bash test/runner/ci.sh container
-      - run: bash test/runner/ci.sh ${{ matrix.step }}
+      - run: bash test/runner/container.sh bash test/runner/ci.sh ${{ matrix.step }}
       - uses: actions/upload-artifact@v6
         if: ${{ !cancelled() }}
         with:
           name: ${{ matrix.step }}
           path: |
             cache/bench/bench.json
+            cache/container/tmp.*/kemari-lab-*/*.log
+            cache/container/tmp.*/kemari-lab-*/logs
+            cache/kvm-cluster/logs
             cache/logs
             cache/long-results.jsonl
             cache/reports
+            cache/xen/logs

@@ -25,6 +25,9 @@ export interface Arguments {
   readonly sync_mode: SyncMode | undefined;
 }
 
+export const USAGE =
+  'usage: npm run bench [-- --quick] [--json] [--only NAME]... [--skip NAME]... [--pacemaker VERSION] [--sync-mode MODE] [--agent|--cluster|--density|--heavy|--kvm|--outage|--site|--versus|--xen]';
+
 export class UsageError extends Error {}
 
 /**
@@ -68,9 +71,7 @@ export function parseArguments(
       const value = oneOf(word, left.shift(), SYNC_MODES);
       sync_mode = SYNC_MODES.find((mode) => mode === value);
     } else {
-      throw new UsageError(
-        `unknown argument ${word}; usage: npm run bench [-- --quick] [--json] [--only NAME]... [--skip NAME]... [--pacemaker VERSION] [--sync-mode MODE] [--agent|--cluster|--density|--heavy|--kvm|--outage|--site|--versus|--xen]`,
-      );
+      throw new UsageError(`unknown argument ${word}; ${USAGE}`);
     }
   }
   if (subject !== 'engine' && sync_mode !== undefined) {

@@ -19,7 +19,7 @@ import { PROJECT } from '../lab/project.js';
 import { Reporter } from '../demo/reporter.js';
 import { AGENT } from './agent/measure.js';
 import { measureAgent } from './agent/run.js';
-import { UsageError, parseArguments, type Arguments, type Subject } from './arguments.js';
+import { USAGE, UsageError, parseArguments, type Arguments, type Subject } from './arguments.js';
 import { messagesOf } from './runner.js';
 import { CLUSTER } from './cluster/measure.js';
 import { measureCluster } from './cluster/run.js';
@@ -58,6 +58,10 @@ const MEASURES: Readonly<Record<Subject, readonly string[]>> = {
 };
 
 function parseArgumentsOrExit(): Arguments {
+  if (process.argv.includes('--help')) {
+    console.log(USAGE);
+    process.exit(0);
+  }
   try {
     return parseArguments(process.argv.slice(2), MEASURES);
   } catch (error) {

@@ -9,7 +9,6 @@ cd "$here/../.."
 usage() {
 	cat >&2 <<-END
 		usage: ci.sh [--host-vm] STEP
-		  container    prepares a new container for the other steps
 		  suites       prints the names of the long suites as a JSON array
 		  test         runs npm test
 		  advisories   looks up security advisories for the crates and the npm packages
@@ -41,13 +40,6 @@ selftest() {
 }
 
 case $#:${1:-} in
-1:container)
-	# The checkout belongs to a user outside the container.
-	git config --global --add safe.directory "$PWD"
-	# The benchmark counts events with ftrace.
-	mountpoint -q /sys/kernel/tracing || mount -t tracefs tracefs /sys/kernel/tracing
-	(cd native && rustup toolchain install --no-self-update)
-	;;
 1:suites) bash "$here/build.sh" modules >&2 && node "$here/bundled.mjs" runner names ;;
 1:test) check_kvm && npm test ;;
 1:advisories)

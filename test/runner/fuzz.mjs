@@ -8,6 +8,10 @@ import { join } from 'node:path';
 import { AGENT, parseFuzzArguments, readMutations, readStatistics, usage } from './fuzz-report.mjs';
 
 const [mode, ...args] = process.argv.slice(2);
+if (args.includes('--help')) {
+  console.log(usage);
+  process.exit(0);
+}
 const wanted = parseFuzzArguments(args);
 if ('problem' in wanted) {
   console.error(`${wanted.problem}\n${usage}`);

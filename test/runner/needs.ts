@@ -13,7 +13,16 @@ export interface Needs {
 }
 
 const COMPILER = ['gcc', 'libc6-dev', 'binutils'];
-const QEMU = ['qemu-system-x86', 'qemu-utils', 'seabios', 'busybox-static', 'cpio', 'iproute2', 'util-linux'];
+const QEMU = [
+  'qemu-system-x86',
+  'qemu-utils',
+  'seabios',
+  'busybox-static',
+  'cpio',
+  'iproute2',
+  'util-linux',
+  'procps',
+];
 const SMALL_GUESTS_MIB = 1800;
 
 type Part = Pick<Suite, 'packages' | 'images' | 'memory_mib' | 'vitest'>;

@@ -1,6 +1,7 @@
 #!/usr/bin/perl
-# Exits with 0 if the kernel supports the engine's dirty page tracking, and with 1 otherwise. Uses Perl because every
-# Debian has perl-base and it needs no compiler. The x86-64 constants come from linux/userfaultfd.h.
+# Exits with 0 if the kernel supports the engine's dirty page tracking, with 77 if this process may not use it, and with 1
+# otherwise. Uses Perl because every Debian has perl-base and it needs no compiler. The x86-64 constants come from
+# linux/userfaultfd.h.
 use strict;
 use warnings;
 use constant {
@@ -12,7 +13,7 @@ use constant {
 };
 
 my $userfaultfd = syscall(SYS_USERFAULTFD, O_CLOEXEC);
-exit 1 if $userfaultfd < 0;
+exit($!{EPERM} || $!{EACCES} ? 77 : 1) if $userfaultfd < 0;
 open(my $handle, '+<&=', $userfaultfd) or exit 1;
 
 # Request no feature. The kernel answers with the features that it supports.

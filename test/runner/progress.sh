@@ -34,7 +34,7 @@ step() {
 	trap - INT TERM HUP
 	[ ! -t 2 ] || ((shown == 0)) || printf '\r\033[K' >&2
 	if ((status)); then
-		echo "$title: FAILED after $((SECONDS - start)) s; the end of $log:" >&2
+		echo "$title: FAILED with exit code $status after $((SECONDS - start)) s; the end of $log:" >&2
 		tail -n 30 "$log" >&2
 		return "$status"
 	fi

@@ -1,24 +1,50 @@
 # shellcheck shell=bash disable=SC2119,SC2120  # the checks' arguments are given by their tests only
 # Checks the host before anything is installed or started. A failed check prints the missing requirement and the remedy.
-# Only tests pass arguments to the checks.
+# Only tests pass the optional arguments.
 
-require_root() { # [EUID]
-	[ "${1:-$EUID}" = 0 ] && return
-	echo "This needs root, for network namespaces and QEMU's TAP devices: run it again with sudo."
+require_platform() { # [SYSTEM-AND-MACHINE]
+	local platform=${1:-$(uname -sm)}
+	[ "$platform" = "Linux x86_64" ] && return
+	echo "Kemari needs Linux on x86-64, but this machine is $platform: use such a machine or VM."
 	return 1
 }
 
-require_debian() { # [APT-GET]
-	command -v "${1:-apt-get}" >/dev/null && [ "$(uname -m)" = x86_64 ] && return
-	echo "This needs Debian 12 (or a derivative with apt-get) on x86-64: use such a machine."
+require_sudo() { # [SUDO]
+	command -v "${1:-sudo}" >/dev/null && return
+	echo "Namespaces and userfaultfd need root, and sudo is not installed: run this command as root."
+	return 1
+}
+
+# A derivative does not count, because it has other packages and kernels.
+is_supported_debian() { # [OS-RELEASE]
+	[ "$(grep -Ecsx 'ID=debian|VERSION_ID="1[23]"' "${1:-/etc/os-release}")" = 2 ]
+}
+
+container_engine() { command -v podman || command -v docker; }
+
+require_container_engine() {
+	container_engine >/dev/null && return
+	echo "Neither Podman nor Docker is installed: install one of them. Only Debian 12 and 13 can run this command without a container."
+	return 1
+}
+
+require_running_engine() { # ENGINE
+	local error
+	error=$("$1" info 2>&1 >/dev/null) && return
+	echo "\"$1 info\" failed as root (${error//$'\n'/ }): start or repair that container engine."
 	return 1
 }
 
 require_write_tracking() { # [PROBE...]
-	local probe=("$@")
+	local probe=("$@") status=0
 	((${#probe[@]})) || probe=(perl "$(dirname "${BASH_SOURCE[0]}")/probe-userfaultfd.pl")
-	"${probe[@]}" 2>/dev/null && return
-	echo "This kernel ($(uname -r)) lacks userfaultfd write protection of shared memory, which tracks the guest's writes: boot Linux 6.1 or later, such as Debian 12's own kernel."
+	"${probe[@]}" 2>/dev/null || status=$?
+	case $status in
+	1) echo "This kernel ($(uname -r)) lacks userfaultfd write protection of shared memory, which tracks the guest's writes: boot Linux 6.1 or later with CONFIG_USERFAULTFD, such as Debian's own kernel." ;;
+	77) echo "This process is not permitted to use userfaultfd, which tracks the guest's writes: run the command on the host, or in a container that root starts with --privileged." ;;
+	# A host without Perl cannot run the probe. The container then repeats it.
+	*) return 0 ;;
+	esac
 	return 1
 }
 
@@ -39,7 +65,7 @@ require_kvm() { # [DEVICE [CPUINFO]]
 
 require_namespaces() { # [UNSHARE]
 	"${1:-unshare}" --net --mount --pid --uts --ipc --fork true 2>/dev/null && return
-	echo "Failed to create network, mount and PID namespaces for the test hosts: use a dedicated machine or a container with --privileged."
+	echo "Failed to create network, mount and PID namespaces for the test hosts: run the command on the host, or in a container that root starts with --privileged."
 	return 1
 }
 
@@ -73,32 +99,38 @@ require_node() { # [VERSION]
 	local version=${1:-$(node --version 2>/dev/null)} major minor
 	IFS=. read -r major minor _ <<<"${version#v}"
 	((major > 20 || (major == 20 && minor >= 19))) && return
-	echo "Node.js 20.19 or later is needed, found ${version:-none}: install it from https://nodejs.org (Debian 12's nodejs is too old)."
+	local remedy="install it from https://nodejs.org (Debian 12's nodejs is too old)"
+	[ -z "${SUDO_USER:-}" ] || remedy+=", and run this command without sudo, which hides a Node.js in your home"
+	echo "Node.js 20.19 or later is needed, found ${version:-none}: $remedy."
 	return 1
 }
 
-require_cargo() { # [CARGO]
-	command -v "${1:-cargo}" >/dev/null && return
-	echo "cargo is not on the PATH: install Rust with rustup (https://rustup.rs); native/rust-toolchain.toml names the version."
+# rustup downloads the pinned version at the first build. A distribution's Cargo must already be new enough.
+require_cargo() { # [CARGO [RUSTUP]]
+	local cargo=${1:-cargo} wanted found
+	command -v "$cargo" >/dev/null && command -v "${2:-rustup}" >/dev/null && return
+	wanted=$(sed -n 's/^channel = "\(.*\)"/\1/p' "$(dirname "${BASH_SOURCE[0]}")/../../native/rust-toolchain.toml")
+	found=$("$cargo" --version 2>/dev/null | cut -d' ' -f2) || true
+	printf '%s\n' "$wanted" "$found" | sort -CV && return
+	echo "Cargo $wanted or later is needed, found ${found:-none}: install Rust with rustup (https://rustup.rs)."
 	return 1
 }
 
-# Checks all requirements of a command and reports every failure.
-requirements() { # FOLDER NEEDS-LAB MIB
+# Checks the kernel features of the test nodes. Needs root.
+require_kernel() {
 	local failed=0
-	if [ "$2" = yes ]; then
-		require_root || failed=1
-		require_debian || failed=1
-		# These checks need root.
-		if ((failed == 0)); then
-			require_write_tracking || failed=1
-			require_tun || failed=1
-			require_namespaces || failed=1
-			require_overlay || failed=1
-			require_memory "$3" || failed=1
-		fi
-	fi
-	require_disk "$1" || failed=1
+	# In an unprivileged container, the other checks would fail too and name wrong causes.
+	require_namespaces || return 1
+	require_write_tracking || failed=1
+	require_tun || failed=1
+	require_overlay || failed=1
+	return "$failed"
+}
+
+# Checks the requirements of a build and reports every failure.
+require_build_tools() {
+	local failed=0
+	require_disk "$PWD" || failed=1
 	require_node || failed=1
 	require_cargo || failed=1
 	return "$failed"

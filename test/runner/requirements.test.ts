@@ -13,8 +13,10 @@ async function check(call: string): Promise<{ exit_code: number | undefined; tex
 }
 
 test.each([
-  ['a non-root user', 'require_root 1000', /needs root.*sudo/],
-  ['a non-Debian system', 'require_debian no-such-command', /needs Debian 12.*x86-64/],
+  ['a user without sudo', 'require_sudo no-such-command', /need root.*run this command as root/],
+  ['another CPU', 'require_platform "Linux aarch64"', /needs Linux on x86-64.*aarch64/],
+  ['a denied userfaultfd', 'require_write_tracking sh -c "exit 77"', /not permitted.*--privileged/],
+  ['an unprivileged container', 'unshare() { false; }; perl() { false; }; require_kernel', /--privileged/],
   ['a kernel without write tracking', 'require_write_tracking false', /userfaultfd.*boot Linux 6\.1/],
   ['no TUN device', 'require_tun /nowhere/tun', /\/nowhere\/tun cannot be opened.*modprobe tun/],
   ['a TUN device that is a file', 'require_tun /etc/hostname', /\/etc\/hostname cannot be opened/],
@@ -26,7 +28,9 @@ test.each([
   ['little memory', 'require_memory 999999999', /memory are available.*need 999999999 MiB/],
   ['an older Node.js', 'require_node v18.19.0', /Node\.js 20\.19.*found v18\.19\.0.*nodejs\.org/],
   ['an early Node.js 20', 'require_node v20.18.3', /Node\.js 20\.19.*found v20\.18\.3/],
-  ['no cargo', 'require_cargo no-such-command', /cargo is not on the PATH.*rustup/],
+  ["root's older Node.js", 'SUDO_USER=a require_node v18.19.0', /without sudo/],
+  ['no Cargo', 'require_cargo no-such-command', /Cargo 1\.\d+.*found none.*rustup/],
+  ['an older Cargo', 'c() { echo cargo 1.85.0; }; require_cargo c no-such-command', /found 1\.85\.0.*rustup/],
 ])('%s is refused in one sentence', async (_, call, sentence) => {
   const { exit_code, text } = await check(call);
   expect(exit_code).toBe(1);
@@ -35,7 +39,7 @@ test.each([
 });
 
 test.each([
-  ['root', 'require_root 0'],
+  ['a new Cargo without rustup', 'c() { echo cargo 1.200.0; }; require_cargo c no-such-command'],
   ['a recent Node.js 20', 'require_node v20.19.0'],
   ['Node.js 24', 'require_node v24.1.0'],
   ['a device and a CPU with SVM', 'require_kvm /dev/null <(echo "flags : fpu svm")'],
@@ -45,12 +49,26 @@ test.each([
   expect(await check(call)).toEqual({ exit_code: 0, text: '' });
 });
 
-test('the kernel probe reports only success or failure', async () => {
+test.each([
+  ['ID=debian VERSION_ID="12"', 0],
+  ['ID=debian VERSION_ID="13"', 0],
+  ['ID=debian VERSION_ID="11"', 1],
+  ['ID=debian VERSION_CODENAME=sid', 1],
+  ['ID=ubuntu ID_LIKE=debian VERSION_ID="24.04"', 1],
+  ['ID=other ID_LIKE=debian VERSION_ID="12"', 1],
+])('for %s, is_supported_debian returns %i', async (fields, exit_code) => {
+  expect(await check(`is_supported_debian <(echo '${fields.replaceAll(' ', '\n')}')`)).toEqual({
+    exit_code,
+    text: '',
+  });
+});
+
+test('the kernel probe reports only an exit code', async () => {
   const { exitCode, all } = await execa('perl', [`${folder}probe-userfaultfd.pl`], {
     reject: false,
     all: true,
   });
-  expect([0, 1]).toContain(exitCode);
+  expect([0, 1, 77]).toContain(exitCode);
   expect(all).toBe('');
 });
 

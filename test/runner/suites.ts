@@ -13,6 +13,7 @@ export type Image =
   | 'guest-tpm'
   | 'debian-13'
   | 'debian-13-clients'
+  | 'debian-minimal'
   | 'host-vm'
   | 'host-vm-intel'
   | 'host-vm-systemd'
@@ -96,7 +97,7 @@ const scenarios = (suite: string) => `test/scenarios/${suite}/`;
 export const DEFAULT_SUITE: Suite = {
   name: 'default',
   description: 'Lint, unit tests, the simulator, and the core guarantees on QEMU and a cluster',
-  packages: [...CLUSTER, ...QUORUM_DEVICE, ...NBD_CLIENTS, 'shellcheck', 'groff-base', 'e2fsprogs'],
+  packages: [...CLUSTER, ...QUORUM_DEVICE, ...NBD_CLIENTS, 'shellcheck', 'groff-base', 'e2fsprogs', 'git'],
   // The compiler and the linters run while the test clusters do.
   memory_mib: 3600,
   checks: ['lint', 'cargo-build', 'simulator', 'cargo', 'preload'],
@@ -485,6 +486,14 @@ export const LONG_SUITES: readonly Suite[] = [
     memory_mib: 4600,
     vitest: [scenarios('tutorial')],
     ships_manual: true,
+  },
+  {
+    name: 'first-run',
+    description: 'The demo and npm test as a user with sudo: on a new Debian 12 and 13, and under Podman',
+    packages: ['debootstrap', 'git'],
+    images: ['debian-minimal'],
+    memory_mib: 3600,
+    vitest: [scenarios('first-run')],
   },
   {
     name: 'selftest',
