@@ -117,7 +117,7 @@ async function inspect({ id, environment }: VmSettings, engine: EngineStatus | u
   try {
     const values = readParameters(environment);
     const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
-    // A running instance rejects these values or leaves them pending, but they fail the next cold start.
+    // A running instance rejects these values or leaves them pending, but they fail the next cold boot.
     replicatedDisks(vm, values);
     const paths = pathsOf(id, process.env);
     const files = checkFiles(await withoutReplacedMedia(vm, paths), values, paths);

@@ -335,7 +335,7 @@ export interface Replacement {
 }
 
 /**
- * Replaces the former primary's constraint after a switchover. It would otherwise ban a cold start on this node until
+ * Replaces the former primary's constraint after a switchover. It would otherwise ban a cold boot on this node until
  * a replica exists. Pure.
  */
 export function decideConstraintTransfer({ me, engine, cluster }: Evidence): Replacement | undefined {

@@ -10,8 +10,8 @@ export interface EngineView {
 /**
  * Returns the state to persist for an engine state. `peer` is the current or last connected node. Pure.
  *
- * `solo` permits a cold start without the peer, so a running guest gets it only while the engine is solo. From
- * `syncing` on, the peer may hold a complete replica whose ack was lost. A cold start must then wait for the peer's
+ * `solo` permits a cold boot without the peer, so a running guest gets it only while the engine is solo. From
+ * `syncing` on, the peer may hold a complete replica whose ack was lost. A cold boot must then wait for the peer's
  * state.
  *
  * The generation decreases only if a running guest never started it. That happens when a supervisor dies on the way
@@ -43,7 +43,7 @@ export function durableAfter(
       if (engine.generation <= durable.outdated_through) return durable;
       return { ...durable, generation, owner: peer, role: 'secondary', sync: 'protected' };
     case 'receiving':
-      // The peer runs the guest, so a cold start from this node would use stale data.
+      // The peer runs the guest, so a cold boot from this node would use stale data.
       return { ...durable, role: 'secondary', sync: isNew(durable) ? 'none' : 'outdated' };
     case 'empty':
       return { ...durable, role: 'secondary' };

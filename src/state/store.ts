@@ -153,7 +153,7 @@ export class StateStore {
   /**
    * Persists a new generation and then tells the engine, so that a used number is never reused. The write is rolled
    * back only if the engine is not told, or refuses without changing anything.
-   * @param begun has sync `protected` if a replica already exists, which forbids a cold start without the peer
+   * @param begun has sync `protected` if a replica already exists, which forbids a cold boot without the peer
    * @param obstacle a final check that runs after the write, which can be slow
    * @throws AgentError unavailable: the final check failed
    */

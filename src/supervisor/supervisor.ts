@@ -136,7 +136,7 @@ export class Supervisor {
         return { pages: await this.#hazards.mismatches.clear() };
       case 'fencing': {
         const explanation = await this.#coordinator.explain();
-        // A node without an engine has no cold-start decision to explain.
+        // A node without an engine has no cold-boot decision to explain.
         const boot = await this.#promoter.explainColdStart().catch(() => undefined);
         return boot === undefined ? explanation : { ...explanation, seen: [...explanation.seen, boot] };
       }

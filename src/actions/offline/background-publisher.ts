@@ -14,7 +14,7 @@ function recordOf({ resource }: ResourcePaths, env: Environment): string {
 
 /** Publishes the persistent state from a detached process, so that a probe does not wait for the cluster. */
 export async function spawnPublisher(paths: ResourcePaths, env: Environment): Promise<void> {
-  // Ignoring a failure is safe: without the attribute, other nodes wait for this node before a cold start.
+  // Ignoring a failure is safe: without the attribute, other nodes wait for this node before a cold boot.
   await spawnBackground('tell-disk', recordOf(paths, env), env).catch(() => undefined);
 }
 

@@ -53,7 +53,7 @@ export async function publishStoppedState(
   try {
     await bounded('publishing the node state', publish(paths, env, when, left), left);
   } catch {
-    // This is safe: without the attribute, other nodes wait for this node before a cold start.
+    // This is safe: without the attribute, other nodes wait for this node before a cold boot.
   }
 }
 

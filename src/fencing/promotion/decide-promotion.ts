@@ -63,7 +63,7 @@ export type Promotion =
   | ({ readonly kind: 'hot' | 'cold' } & NewGeneration)
   | { readonly kind: 'refuse'; readonly reason: string };
 
-/** Selects a hot promotion, a cold start or a refusal, and the generation to start. Pure. */
+/** Selects a hot promotion, a cold boot or a refusal, and the generation to start. Pure. */
 export function decidePromotion(evidence: PromotionEvidence): Promotion {
   const { engine, durable, resource, me } = evidence;
   const eligibility = decideEligibility(evidence, resource);

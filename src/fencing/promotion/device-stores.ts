@@ -70,7 +70,7 @@ function mayBeBetter(
   return !hasOnlyData && theirs.modified_s > own.modified_s;
 }
 
-/** Returns why the UEFI variables or the TPM state prevent a cold start on this node, if they do. Pure. */
+/** Returns why the UEFI variables or the TPM state prevent a cold boot on this node, if they do. Pure. */
 export function storeRefusal(evidence: StoreEvidence, resource: string): string | undefined {
   for (const name of STORE_NAMES) {
     const peer = peerWithBetterCopy(evidence, name);

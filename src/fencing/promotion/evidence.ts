@@ -1,7 +1,7 @@
 import type { EngineStatus } from '../../engine/messages.js';
 import type { StoreEvidence } from './device-stores.js';
 
-/** The facts about a cold start that generations do not cover. */
+/** The facts about a cold boot that generations do not cover. */
 export interface BootEvidence {
   /** `kemari force-boot` has chosen this node, and the guest has not booted since. */
   readonly is_forced: boolean;

@@ -19,7 +19,7 @@ export interface AdviceEvidence
   extends FirstStartEvidence, Pick<BootEvidence, 'replaced_disk' | 'replaced_peer' | 'awaited_vm'> {
   readonly resource: string;
   readonly durable: DurableState;
-  /** This node offers a cold start. */
+  /** This node offers a cold boot. */
   readonly may_boot: boolean;
   /** A local disk is inconsistent. */
   readonly is_inconsistent: boolean;

@@ -25,7 +25,7 @@ export class BootOrder {
     this.#cluster = cluster;
   }
 
-  /** Names a VM for which a cold start must wait. Never throws. */
+  /** Names a VM for which a cold boot must wait. Never throws. */
   async awaited(): Promise<string | undefined> {
     const { boot_after } = await valuesInEffect(this.#paths, 'boot_after');
     if (boot_after.length > 0) {

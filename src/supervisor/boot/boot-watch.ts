@@ -71,7 +71,7 @@ export class BootWatch {
     return this.#peers;
   }
 
-  /** The input to the cold-start decision, as of the last `query`. */
+  /** The input to the cold-boot decision, as of the last `query`. */
   get evidence(): BootEvidence {
     const durable = this.#parts.stateStore.known();
     const firstStart = this.#firstStart(durable);
@@ -254,7 +254,7 @@ export class BootWatch {
   }
 
   /**
-   * Adopts the generation in forced-boot.json, which permits a cold start without the peers.
+   * Adopts the generation in forced-boot.json, which permits a cold boot without the peers.
    * @throws AgentError refused, state-unusable
    */
   async force({ state, half_copies }: EngineStatus): Promise<void> {

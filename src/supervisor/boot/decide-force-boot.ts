@@ -152,7 +152,7 @@ function peerObstacle(evidence: ForceEvidence): string | undefined {
   return undefined;
 }
 
-/** A peer's disks may be overwritten unasked only if they could not have barred an ordinary cold start here. */
+/** A peer's disks may be overwritten unasked only if they could not have barred an ordinary cold boot here. */
 function includedGenerations({
   me,
   durable,

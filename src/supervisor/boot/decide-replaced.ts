@@ -2,7 +2,7 @@ import type { BootEvidence } from '../../fencing/promotion/evidence.js';
 import type { NodeStates } from '../../state/attribute.js';
 
 /**
- * Whether a peer still has the guest's previous disks. Only then does a replaced disk prevent a cold start. Otherwise the
+ * Whether a peer still has the guest's previous disks. Only then does a replaced disk prevent a cold boot. Otherwise the
  * operator has moved or discarded every copy, and this node has the best one. Pure.
  * @param unusable the nodes with an inconsistent or a replaced disk
  */

@@ -4,7 +4,7 @@ import { findReplacedDisk } from '../../state/disk-lineage.js';
 import type { SupervisorParts } from '../cluster/parts.js';
 import { findReplacedPeer, hasIntactPeer } from './decide-replaced.js';
 
-/** Publishes a replaced disk of this node, and finds the replaced disks that make a cold start wait for a choice. */
+/** Publishes a replaced disk of this node, and finds the replaced disks that make a cold boot wait for a choice. */
 export class ReplacedWatch {
   readonly #parts: SupervisorParts;
   #hasSeenGuest = false;

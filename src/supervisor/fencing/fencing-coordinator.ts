@@ -54,7 +54,7 @@ type Clearance = Exclude<
   { readonly kind: 'place-constraint' | 'replace-constraint' }
 >;
 
-/** Every cold start retries once for this reason. It is an error only if the promote timeout has expired. */
+/** Every cold boot retries once for this reason. It is an error only if the promote timeout has expired. */
 export const CONSTRAINT_UNVERIFIED =
   'the new fencing constraint is not verified yet: increase the promote timeout';
 
@@ -166,7 +166,7 @@ export class FencingCoordinator {
     );
   }
 
-  /** Decides whether the cluster state permits a cold start in this generation. */
+  /** Decides whether the cluster state permits a cold boot in this generation. */
   async checkColdStart(
     status: EngineStatus,
     generation: number,
@@ -176,7 +176,7 @@ export class FencingCoordinator {
     return await this.#ensureConstraint(clearColdStart(evidence, this.#parts.launch.resource, generation));
   }
 
-  /** Why the cluster state forbids a cold start on this node, if it does. Changes nothing. */
+  /** Why the cluster state forbids a cold boot on this node, if it does. Changes nothing. */
   async whyNoColdStart(): Promise<string | undefined> {
     const snapshot = await queryCluster(this.#parts, 'others', { max_ms: limits.cluster_tool_max_ms });
     const evidence = this.#evidence(await this.#state.engineStatus(), snapshot);

@@ -10,7 +10,7 @@ import type { StateStore } from '../../state/store.js';
 /**
  * Resumes the guest on the switchover target before Pacemaker's promote, which may wait for other resources to stop.
  * No other node can run the guest (I3). The source stopped it permanently before offering it, and gave up independent
- * cold starts before this replica existed.
+ * cold boots before this replica existed.
  *
  * Until the promote, the only permitted replica is the one from a role reversal. Any other secondary would take this
  * node's Unpromoted role as proof that no guest runs here. If no promote arrives in time, the supervisor pauses the

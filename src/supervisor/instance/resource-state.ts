@@ -195,7 +195,7 @@ export class ResourceState {
       this.#isMarkedEmpty = isEmpty;
   }
 
-  /** Persists the engine state. Admits a replica only after state.json forbids a cold start without the peer. */
+  /** Persists the engine state. Admits a replica only after state.json forbids a cold boot without the peer. */
   async persist(session: EngineSession, engine: EngineStatus): Promise<void> {
     // An unprotected guest gets no replica before its promote, so state.json stays solo.
     if (this.earlyResume.isPending && (engine.state === 'solo' || engine.state === 'syncing')) return;

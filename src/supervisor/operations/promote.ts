@@ -38,7 +38,7 @@ export class Promoter {
   readonly #state: ResourceState;
   readonly #coordinator: FencingCoordinator;
   readonly #witness: WitnessCoordinator;
-  /** The last attempt of the current promote was eligible for a cold start. */
+  /** The last attempt of the current promote was eligible for a cold boot. */
   #isCold = false;
 
   constructor(
@@ -82,7 +82,7 @@ export class Promoter {
     });
   }
 
-  /** Explains whether this node may cold-start the guest. Returns undefined unless the engine is empty. */
+  /** Explains whether this node may cold-boot the guest. Returns undefined unless the engine is empty. */
   async explainColdStart(): Promise<string | undefined> {
     const engine = await this.#state.requireSession().status();
     if (engine.state !== 'empty') return undefined;

@@ -89,7 +89,7 @@ export async function applyEndpoints(context: LinkContext, { listen, peers }: Sy
   try {
     await engine.setLink({ listen, peers: [...peersToDial(launch.resource, current, own, instances)] });
   } catch (error) {
-    // A mistyped node name must not block cold starts. After a timeout, the engine may still apply the list.
+    // A mistyped node name must not block cold boots. After a timeout, the engine may still apply the list.
     if (!(error instanceof AgentError) || error.code !== 'timeout') await engine.setLaunch({ peers: known });
     throw error;
   }
