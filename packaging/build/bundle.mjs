@@ -2,6 +2,7 @@
 // only monitor and meta-data. It loads kemari-program.cjs for all other commands.
 import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 
 /**
@@ -12,7 +13,7 @@ export async function bundle(outfile) {
   const { version } = JSON.parse(await readFile(new URL('../../package.json', import.meta.url), 'utf8'));
   const one = async (source, file) => {
     const { metafile } = await build({
-      entryPoints: [new URL(`../../src/${source}`, import.meta.url).pathname],
+      entryPoints: [fileURLToPath(new URL(`../../src/${source}`, import.meta.url))],
       outfile: file,
       bundle: true,
       platform: 'node',

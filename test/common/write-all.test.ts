@@ -2,6 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { expect, onTestFinished, test } from 'vitest';
 
@@ -17,7 +18,7 @@ async function writer(text: string): Promise<string> {
     stdin: {
       contents: `import { writeAll } from './write-all.ts'; ${text} process.exit(0);`,
       loader: 'ts',
-      resolveDir: new URL('../../src/common', import.meta.url).pathname,
+      resolveDir: fileURLToPath(new URL('../../src/common', import.meta.url)),
     },
     outfile,
     bundle: true,

@@ -1,5 +1,6 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { tapName } from '../../src/config/engine-spec.js';
 import { readVm } from '../../src/config/read-config.js';
@@ -19,7 +20,7 @@ beforeAll(async () => {
 afterAll(() => rm(folder, { recursive: true }));
 
 test('the example is accepted', async () => {
-  const example = new URL('../../ocf/examples/vm1.xml', import.meta.url).pathname;
+  const example = fileURLToPath(new URL('../../ocf/examples/vm1.xml', import.meta.url));
   expect(await readVm(example, {})).toMatchObject({
     name: 'vm1',
     memory_mib: 256,
@@ -43,7 +44,7 @@ test('a missing file and a directory are rejected', async () => {
 });
 
 test('a missing kernel is a missing requirement', async () => {
-  const vm = await readVm(new URL('../../ocf/examples/vm1.xml', import.meta.url).pathname, {});
+  const vm = await readVm(fileURLToPath(new URL('../../ocf/examples/vm1.xml', import.meta.url)), {});
   const values = readParameters({ OCF_RESKEY_config: file });
   const lacking = { ...vm, kernel: join(folder, 'none') };
   const error: unknown = await checkRequirements(lacking, values).catch((thrown: unknown) => thrown);

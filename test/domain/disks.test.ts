@@ -1,5 +1,6 @@
 // Disks, CD-ROM drives and the boot order.
 import { readFile } from 'node:fs/promises';
+import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { readDomain } from '../../src/domain/read-domain.js';
 import { nameOfSource } from '../../src/domain/disk-source.js';
@@ -112,7 +113,7 @@ test.each([
 });
 
 test('a virt-install domain keeps its disks and its empty drive', async () => {
-  const file = new URL('../fixtures/virt-install.xml', import.meta.url).pathname;
+  const file = fileURLToPath(new URL('../fixtures/virt-install.xml', import.meta.url));
   const vm = readDomain(await readFile(file, 'utf8'), file);
   expect(vm.cdroms).toMatchObject([{ medium: undefined }]);
   expect(vm.disks).toMatchObject([

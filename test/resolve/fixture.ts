@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { onTestFinished } from 'vitest';
 import { AgentError } from '../../src/common/error.js';
 import type { Finding } from '../../src/domain/finding.js';
@@ -10,7 +11,7 @@ import { hostProbes, type HostProbes } from '../../src/host/probes.js';
 import { resolveForImport, resolveForStart, type ImportChoices } from '../../src/resolve/resolve-domain.js';
 
 export function domainFile(name: string): string {
-  return new URL(`../fixtures/domains/${name}.xml`, import.meta.url).pathname;
+  return fileURLToPath(new URL(`../fixtures/domains/${name}.xml`, import.meta.url));
 }
 
 export function domainText(name: string): string {

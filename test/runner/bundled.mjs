@@ -1,5 +1,6 @@
 // Bundles a TypeScript program from test/ and runs it in this process.
 // usage: bundled.mjs demo|bench|chaos|runner [ARGUMENT...]
+import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 
 const entries = {
@@ -9,9 +10,9 @@ const entries = {
   chaos: 'test/chaos/main.ts',
 };
 const [name] = process.argv.splice(2, 1);
-const outfile = new URL(`../../cache/${name}/${name}.mjs`, import.meta.url).pathname;
+const outfile = fileURLToPath(new URL(`../../cache/${name}/${name}.mjs`, import.meta.url));
 await build({
-  entryPoints: [new URL(`../../${entries[name]}`, import.meta.url).pathname],
+  entryPoints: [fileURLToPath(new URL(`../../${entries[name]}`, import.meta.url))],
   outfile,
   bundle: true,
   platform: 'node',

@@ -23,16 +23,20 @@ engine=$(container_engine)
 require_kernel >&2
 require_running_engine "$engine" >&2
 require_disk "$PWD" >&2
+require_memory >&2
 
 image=localhost/kemari-tests
 state=$PWD/cache/container
-trap restore_ownership EXIT
+keep_user_ownership
 mkdir -p cache/logs "$state/context"
 # Podman rebuilds a layer if the owner of a file changes, so these copies must always belong to root.
 install -m 644 "$here/packages.sh" native/rust-toolchain.toml "$state/context"
+# Unlike Podman, Docker does not pass these variables by itself.
+proxies=()
+for name in $(shared_variables); do [[ ${name,,} != *_proxy ]] || proxies+=(--build-arg "$name"); done
 # The test nodes have their own network namespaces. With the host's network, the engine adds no bridge or firewall rule.
 step "container image" cache/logs/container.log \
-	"$engine" build --network host --tag "$image" --file "$here/Containerfile" "$state/context"
+	"$engine" build "${proxies[@]}" --network host --tag "$image" --file "$here/Containerfile" "$state/context"
 
 # --privileged allows namespaces and userfaultfd, and passes /dev/kvm through.
 options=(--rm --privileged --network host --pids-limit -1 --volume "$PWD:/kemari")

@@ -5,6 +5,7 @@ import { spawn } from 'node:child_process';
 import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { AGENT, parseFuzzArguments, readMutations, readStatistics, usage } from './fuzz-report.mjs';
 
 const [mode, ...args] = process.argv.slice(2);
@@ -22,7 +23,7 @@ if (mode === 'check') {
   console.log(engineToo ? 'engine and agent' : 'agent');
   process.exit(0);
 }
-process.chdir(new URL('../..', import.meta.url).pathname);
+process.chdir(fileURLToPath(new URL('../..', import.meta.url)));
 
 const triple = `${process.arch === 'arm64' ? 'aarch64' : 'x86_64'}-unknown-linux-gnu`;
 const programs = join(process.cwd(), 'native/fuzz/target', triple, 'release');

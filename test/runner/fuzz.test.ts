@@ -1,8 +1,9 @@
 // Wrong arguments or misparsed output could make a fuzz run pass without testing anything.
+import { fileURLToPath } from 'node:url';
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
 
-const command = new URL('./fuzz.mjs', import.meta.url).pathname;
+const command = fileURLToPath(new URL('./fuzz.mjs', import.meta.url));
 const report = (await import(new URL('./fuzz-report.mjs', import.meta.url).href)) as {
   parseFuzzArguments: (args: readonly string[]) => unknown;
   readStatistics: (output: string) => unknown;

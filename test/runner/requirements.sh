@@ -87,8 +87,9 @@ require_disk() { # FOLDER [MIB]
 	return 1
 }
 
-require_memory() { # MIB
-	local wanted_mib=$1 free_mib
+# The default suffices for the demo.
+require_memory() { # [MIB]
+	local wanted_mib=${1:-1800} free_mib
 	free_mib=$(awk '/^MemAvailable:/ { print int($2 / 1024) }' /proc/meminfo)
 	((free_mib >= wanted_mib)) && return
 	echo "$free_mib MiB of memory are available, and two hosts with a guest need $wanted_mib MiB: stop other programs."
@@ -98,10 +99,10 @@ require_memory() { # MIB
 require_node() { # [VERSION]
 	local version=${1:-$(node --version 2>/dev/null)} major minor
 	IFS=. read -r major minor _ <<<"${version#v}"
-	((major > 20 || (major == 20 && minor >= 19))) && return
+	((major >= 24 || (major == 22 && minor >= 13) || (major == 20 && minor >= 19))) && return
 	local remedy="install it from https://nodejs.org (Debian 12's nodejs is too old)"
 	[ -z "${SUDO_USER:-}" ] || remedy+=", and run this command without sudo, which hides a Node.js in your home"
-	echo "Node.js 20.19 or later is needed, found ${version:-none}: $remedy."
+	echo "Node.js 20.19, 22.13 or 24 is needed, found ${version:-none}: $remedy."
 	return 1
 }
 

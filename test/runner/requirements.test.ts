@@ -1,11 +1,12 @@
 // Each failed check names the missing requirement and the remedy.
+import { fileURLToPath } from 'node:url';
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
 
-const folder = new URL('./', import.meta.url).pathname;
+const folder = fileURLToPath(new URL('./', import.meta.url));
 
 async function check(call: string): Promise<{ exit_code: number | undefined; text: string }> {
-  const { exitCode, all } = await execa('bash', ['-c', `. ${folder}requirements.sh; ${call}`], {
+  const { exitCode, all } = await execa('bash', ['-c', `. "$0"; ${call}`, `${folder}requirements.sh`], {
     reject: false,
     all: true,
   });
@@ -28,6 +29,7 @@ test.each([
   ['little memory', 'require_memory 999999999', /memory are available.*need 999999999 MiB/],
   ['an older Node.js', 'require_node v18.19.0', /Node\.js 20\.19.*found v18\.19\.0.*nodejs\.org/],
   ['an early Node.js 20', 'require_node v20.18.3', /Node\.js 20\.19.*found v20\.18\.3/],
+  ['an unsupported Node.js 22', 'require_node v22.12.0', /22\.13.*found v22\.12\.0/],
   ["root's older Node.js", 'SUDO_USER=a require_node v18.19.0', /without sudo/],
   ['no Cargo', 'require_cargo no-such-command', /Cargo 1\.\d+.*found none.*rustup/],
   ['an older Cargo', 'c() { echo cargo 1.85.0; }; require_cargo c no-such-command', /found 1\.85\.0.*rustup/],

@@ -54,7 +54,7 @@ require_platform >&2
 # A normal user's PATH lacks these directories on Debian.
 PATH=$PATH:/usr/sbin:/sbin
 [ "$needs_root" = no ] || is_supported_debian || in_container=yes
-if [[ $in_container = yes && $only_prints = no ]]; then
+if [ "$in_container" = yes ]; then
 	require_container_engine >&2
 	echo "This command runs in a privileged Debian 12 container, with $(container_engine). It installs no package on this machine, and keeps its builds in cache/container." >&2
 	exec bash "$here/container.sh" bash test/runner/run.sh "$script" "$@"
@@ -68,13 +68,12 @@ if [ "$needs_root" = yes ]; then
 		exec_with_sudo bash "$here/run.sh" "$script" "$@"
 	fi
 	require_kernel >&2
+	require_memory >&2
 fi
 launch='exec'
 if under_sudo; then
 	launch=run_to_end
-	# A run that was killed has left files that the user's build cannot replace.
-	restore_ownership
-	trap restore_ownership EXIT
+	keep_user_ownership
 fi
 # Vitest prints colours even into a pipe.
 [[ -t 1 || -n ${FORCE_COLOR:-} ]] || export NO_COLOR=1

@@ -27,15 +27,26 @@ find_rust() {
 # Runs COMMAND as the user who called sudo, if the checkout and Rust belong to that user.
 as_user() { # COMMAND...
 	if user_owns . && user_owns "${RUSTUP_HOME:-}"; then
-		HOME=$(user_home) setpriv --reuid "$SUDO_UID" --regid "$SUDO_GID" --init-groups "$@"
+		# After "sudo npm", npm's variables name root's files.
+		env -u npm_config_cache -u npm_config_userconfig "HOME=$(user_home)" \
+			setpriv --reuid "$SUDO_UID" --regid "$SUDO_GID" --init-groups "$@"
 	else
 		"$@"
 	fi
 }
 
-# Gives the user the files that root has created in the user's directories.
+# Restores the ownership now, because a killed run leaves files that the user's build cannot replace, and again at the exit.
+keep_user_ownership() {
+	exec 8<.
+	restore_ownership
+	flock --shared 8
+	trap restore_ownership EXIT
+}
+
+# Gives the user the files that root has created in the user's directories. Of several concurrent runs, the last one does so.
 restore_ownership() {
 	local path paths=() owner=${SUDO_UID:-}:${SUDO_GID:-}
+	flock --exclusive --nonblock 8 || return 0
 	for path in "${CARGO_HOME:-}" "${RUSTUP_HOME:-}" "${CARGO_TARGET_DIR:-}"; do
 		! user_owns "$path" || paths+=("$path/")
 	done
@@ -55,7 +66,7 @@ restore_ownership() {
 # Runs COMMAND and forwards signals to it. Unlike exec, this lets the caller clean up afterwards.
 run_to_end() { # COMMAND...
 	local pid status=0
-	"$@" <&0 &
+	"$@" <&0 8<&- &
 	pid=$!
 	trap 'kill -TERM "$pid" 2>/dev/null || true' INT TERM HUP
 	# A signal interrupts the wait.

@@ -65,7 +65,8 @@ export async function resourceStatus(lab: Lab, node: string, resource: string): 
     '--json',
     resource,
   ];
-  const text = await lab.node(node).run(command, { timeout_ms: 10_000 });
+  // The command has its own limit for the supervisor. This one also covers its start on a busy machine.
+  const text = await lab.node(node).run(command, { timeout_ms: 30_000 });
   return JSON.parse(text) as ResourceStatus;
 }
 

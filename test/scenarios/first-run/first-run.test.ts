@@ -72,7 +72,7 @@ describe.for(['12', '13'])('Debian %s', (release) => {
   });
 
   test('sudo npm test passes with a Node.js in secure_path', LIMITS, async () => {
-    await run('sudo ln -s ~/.nvm/bin/* /usr/local/bin');
+    await run('sudo ln -s ~/.nvm/bin/* /usr/local/bin && rm -r node_modules');
     expect(await run('sudo npm test')).toMatch(ALL_PASSED);
   });
 
