@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::limits::PAGE_BYTES;
 
 /// Bytes per second of an urgent pass, and of the later passes of all guests together on a host whose RAM is full.
-const HOST_RATE: u64 = 16 << 20;
+const HOST_RATE: u64 = 10 << 20;
 /// The least bytes per second of a guest. It needs no more frames than the heartbeats of an idle link.
 const GUEST_RATE_MIN: u64 = 1 << 20;
 /// A slow host rests this many times as long as it has hashed.
@@ -73,9 +73,9 @@ mod tests {
             host_pages: 1 << 24,
         };
         for (guest_pages, is_urgent, cost_us, rest_us) in [
-            (1 << 23, false, 0, 31_250),
+            (1 << 23, false, 0, 50_000),
             (1 << 15, false, 0, 250_000),
-            (1 << 15, true, 50, 15_625),
+            (1 << 15, true, 50, 25_000),
             (1 << 15, true, 500, 100_000),
             (1 << 15, true, 900_000, 250_000),
         ] {
