@@ -74,5 +74,6 @@ export const DENSITY_FIELDS: readonly Field[] = [
     title: 'longest gap in replies during these syncs',
     unit: '× without syncs',
     measure: 'density-resync',
+    target: { most: 1.5 },
   },
 ];

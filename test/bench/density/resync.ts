@@ -9,8 +9,6 @@ import { FLEET_TIMEOUT_MS, countFreezes, type Fleet } from './fleet.js';
 
 /** The link rate for each guest. It equals the share of each of 100 guests on a link of 1 Gbit/s. */
 const MBIT_PER_GUEST = 10;
-/** The busy guest writes this many pages at once, which is almost the default `epoch_mib`. */
-const BURST_PAGES = 4000;
 
 export interface SharedLink {
   readonly freezes: number;
@@ -31,9 +29,9 @@ async function shapeSyncLink(lab: Lab, mbit: number): Promise<void> {
     await lab.node(node).run(['tc', 'qdisc', 'replace', 'dev', INTERFACES.sync, 'root', ...tbf]);
 }
 
-/** Makes the guest write a burst of pages, and waits for its reply. */
+/** Makes the guest change almost the default `epoch_mib`, and waits for its reply. Deltas cannot shorten this burst. */
 async function writeBurst({ lab, address }: ProtectedGuest): Promise<void> {
-  const script = `exec 3<>/dev/tcp/${address}/${COUNTER_PORT} && echo pages ${BURST_PAGES} >&3 && read -r <&3`;
+  const script = `exec 3<>/dev/tcp/${address}/${COUNTER_PORT} && echo rewrite >&3 && read -r <&3`;
   await lab.client.run(['bash', '-c', script]);
 }
 

@@ -10,6 +10,7 @@
  * port 7000  lines:  "N"          -> "N C", C the next value of the counter, one counter for all connections
  *                    "dirty R"    -> "dirty R", from now on R pages are dirtied each second
  *                    "pages N"    -> "pages N", N pages have been written
+ *                    "rewrite"    -> "rewrite", every byte of 4,000 pages has changed
  *                    "burn 1" | "burn 0"  -> "burn R", starts or stops a CPU load; R rounds so far
  *                    "fill M"     -> "fill M", allocates M MiB of random data; "fill -1" on failure
  *                    "entropy"    -> "entropy BYTES", hexadecimal, from /dev/hwrng; "entropy -" on failure
@@ -178,6 +179,11 @@ static void line_answer(struct connection *c, const char *line)
 		c->out_bytes += (size_t)snprintf(room, room_bytes, "dirty %ld\n", dirty_rate());
 	} else if (!strncmp(line, "pages ", 6)) {
 		dirty_now(atol(line + 6));
+		c->out_bytes += (size_t)snprintf(room, room_bytes, "%s\n", line);
+	} else if (!strcmp(line, "rewrite")) {
+		static volatile unsigned long words[4000 * 512];
+		for (size_t i = 0; i < sizeof words / sizeof *words; i++)
+			words[i] += 0x0101010101010101;
 		c->out_bytes += (size_t)snprintf(room, room_bytes, "%s\n", line);
 	} else if (!strncmp(line, "time ", 5)) {
 		struct timespec now;
