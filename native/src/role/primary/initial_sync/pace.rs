@@ -13,10 +13,10 @@ const SHARE: u64 = 6;
 const RATE_MIN: u64 = 64 << 10;
 /// The interval at which a sync looks for requests and renews its allowance.
 const TICK: Duration = Duration::from_millis(10);
-/// A request holds for this long. A waiting checkpoint repeats it with each prompt.
-const REQUEST_TIME: Duration = Duration::from_millis(60);
+/// A request holds for this long, so that the syncs do not refill the queues between the checkpoints of one burst.
+const REQUEST_TIME: Duration = Duration::from_millis(250);
 /// The rate is measured over this much time without yielding, from the first byte.
-const WINDOW: Duration = Duration::from_millis(250);
+const WINDOW: Duration = Duration::from_millis(500);
 /// After yielding for this long, a sync measures its rate again. The old rate may be that of zero pages.
 const RATE_LIFETIME: Duration = Duration::from_secs(5);
 /// The kernel sends what it has queued despite a request. It may queue the data for this long, and at least this many bytes.
@@ -95,7 +95,7 @@ impl Pace {
         self.has_yielded |= self.is_yielding;
         SendLimits {
             allowance: (self.is_yielding)
-                .then(|| bytes_in(elapsed.min(REQUEST_TIME), (self.rate / SHARE).max(RATE_MIN))),
+                .then(|| bytes_in(elapsed.min(5 * TICK), (self.rate / SHARE).max(RATE_MIN))),
             queue_bytes: Some(bytes_in(QUEUE_TIME, self.rate).max(QUEUE_MIN_BYTES)),
         }
     }
@@ -133,14 +133,14 @@ mod tests {
         );
         assert_eq!(sent[..100], [60_000; 100]);
         assert_eq!(sent[100..300], [10_000; 200]);
-        assert_eq!(sent[310..], [60_000; 890]);
+        assert_eq!(sent[330..], [60_000; 870]);
     }
 
     #[test]
     fn endless_requests_do_not_keep_a_sync_at_the_rate_of_its_zero_pages() {
         let sent = run(|tick| if tick < 50 { 60 } else { 60_000 }, |_| true);
         assert!(sent[50..].iter().all(|&bytes| bytes > 0));
-        assert!(sent[600..].iter().all(|&bytes| bytes >= 10_000));
-        assert!(sent[600..].iter().sum::<usize>() < 600 * 15_000);
+        assert!(sent[620..].iter().all(|&bytes| bytes >= 10_000));
+        assert!(sent[620..].iter().sum::<usize>() < 580 * 20_000);
     }
 }

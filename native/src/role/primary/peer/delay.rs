@@ -211,12 +211,11 @@ impl DelayMeter {
         Some((cause, added))
     }
 
-    /// Whether the checkpoint is still on the link after more time than the distance explains.
+    /// Whether a large checkpoint is still on the link after more time than the distance explains.
     pub fn is_congested(&self, sample: &Sample) -> bool {
         (self.wait.as_ref().zip(sample.tcp)).is_some_and(|(wait, tcp)| {
-            // A small checkpoint on an empty link only waits for a delayed TCP acknowledgement.
-            let has_queue = wait.bytes >= LARGE_BYTES || tcp.rtt >= tcp.min_rtt + CONGESTED / 2;
-            has_queue
+            // Small checkpoints are frequent. Their requests would leave the link idle, and the syncs without a measured rate.
+            wait.bytes >= LARGE_BYTES
                 && matches!(wait.place, Place::Link)
                 && wait.spent[Place::Link as usize] >= CONGESTED + 2 * tcp.min_rtt
         })

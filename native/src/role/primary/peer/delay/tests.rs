@@ -180,31 +180,20 @@ fn long_wait_is_counted_once_and_before_it_ends() {
 }
 
 #[test]
-fn only_a_checkpoint_that_stays_on_the_link_shows_congestion() {
-    let queued = TcpInfo {
-        rtt: ms(60),
-        ..SENDING
-    };
+fn only_a_large_checkpoint_that_stays_on_the_link_shows_congestion() {
     let distant = TcpInfo {
         min_rtt: ms(40),
-        ..queued
+        ..SENDING
     };
-    for (tcp, time, expected) in [
-        (SENDING, 50, false),
-        (queued, 5, false),
-        (queued, 50, true),
-        (
-            TcpInfo {
-                rtt: ms(60),
-                ..DELIVERED
-            },
-            50,
-            false,
-        ),
-        (distant, 50, false),
+    for (bytes, tcp, time, expected) in [
+        (LARGE_BYTES, SENDING, 50, true),
+        (8000, SENDING, 50, false),
+        (LARGE_BYTES, SENDING, 5, false),
+        (LARGE_BYTES, DELIVERED, 50, false),
+        (LARGE_BYTES, distant, 50, false),
     ] {
         let (mut meter, began) = (DelayMeter::default(), Instant::now());
-        meter.sent(8000, began);
+        meter.sent(bytes, began);
         prompt(&mut meter, began, ms(time), |at| {
             over(if at < ms(2) { SENDING } else { tcp })
         });
