@@ -326,6 +326,8 @@ pub const QEMU_EXIT_GRACE: Duration = Duration::from_millis(100);
 pub const HEARTBEAT: Duration = Duration::from_millis(500);
 /// Regions that one pagemap scan can report. The kernel allocates this many on each call.
 pub const SCAN_REGIONS: usize = 128;
+/// A pause shares the protection and the copy of more than this many runs of pages with its helper threads.
+pub const SHARED_MIN_RUNS: usize = 256;
 /// Pages write-protected per call when tracking starts. A call takes 5 ms and may block guest writes.
 pub const REARMED_AT_ONCE_PAGES: usize = 1 << 14;
 /// Memory mappings reserved for QEMU out of the kernel's per-process limit. QEMU typically uses about a thousand.

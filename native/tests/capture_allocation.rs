@@ -38,7 +38,7 @@ fn capture_does_not_allocate() {
             tracker.collect(&mut captured, &mut || ()).expect("collect");
             let pages = captured.count();
             let copied = staging.copy(
-                |offset, into| tracker.capture(&engine, offset, into),
+                |runs, body| tracker.capture_runs(&engine, runs, body),
                 &captured,
                 0,
                 Sizes::FULL.staging_pages,

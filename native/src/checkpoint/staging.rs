@@ -58,14 +58,14 @@ impl Staging {
             .flat_map(|run| pages_of(run).zip((run.body_offset..).step_by(PAGE_BYTES)))
     }
 
-    /// Copies up to `max_pages` of `pages`, starting at page `from`, to the start of the buffer. `capture` reads from a byte
-    /// offset in guest RAM. Returns the page number after the last one copied, or `None` if nothing was copied.
+    /// Copies up to `max_pages` of `pages`, starting at page `from`, to the start of the buffer. `capture` fills the
+    /// places of the runs. Returns the page number after the last one copied, or `None` if nothing was copied.
     ///
     /// # Panics
     /// If `max_pages` exceeds [`Staging::pages`].
     pub fn copy(
         &mut self,
-        mut capture: impl FnMut(usize, &mut [u8]),
+        capture: impl FnOnce(&[CapturedRun], &mut [u8]),
         pages: &PageSet,
         from: usize,
         max_pages: usize,
@@ -77,11 +77,12 @@ impl Staging {
             let Some(run) = pages.next_run(next, max_pages - copied) else {
                 break;
             };
-            self.append(&mut capture, run.clone(), copied);
+            self.append(run.clone(), copied);
             copied += run.len();
             next = run.end;
             last = Some(run.end);
         }
+        capture(&self.runs, &mut self.buffer);
         last
     }
 
@@ -110,7 +111,7 @@ impl Staging {
                     }
                     next => {
                         let end = next.map_or(rest.end, |(held, _)| rest.end.min(held.start));
-                        self.append(&mut capture, rest.start..end, used);
+                        capture(rest.start * PAGE_BYTES, self.append(rest.start..end, used));
                         used += end - rest.start;
                         end
                     }
@@ -120,22 +121,15 @@ impl Staging {
         self.runs.sort_unstable_by_key(|run| run.first_page);
     }
 
-    /// Captures `run` behind the first `used` pages of the buffer.
-    fn append(
-        &mut self,
-        capture: &mut impl FnMut(usize, &mut [u8]),
-        run: Range<usize>,
-        used: usize,
-    ) {
+    /// Places `run` behind the first `used` pages of the buffer, and returns that place.
+    fn append(&mut self, run: Range<usize>, used: usize) -> &mut [u8] {
         let body_offset = used * PAGE_BYTES;
-        let into =
-            &mut self.buffer[..self.pages * PAGE_BYTES][body_offset..][..run.len() * PAGE_BYTES];
-        capture(run.start * PAGE_BYTES, into);
         self.runs.push(CapturedRun {
             first_page: run.start as u64,
             pages: u32::try_from(run.len()).expect("bounded by the staging area"),
             body_offset,
         });
+        &mut self.buffer[..self.pages * PAGE_BYTES][body_offset..][..run.len() * PAGE_BYTES]
     }
 
     /// The runs of the most recent copy.
@@ -171,6 +165,18 @@ fn pages_of(run: &CapturedRun) -> Range<usize> {
     first..first + run.pages as usize
 }
 
+/// Adapts a function that reads from a byte offset in guest RAM to [`Staging::copy`].
+#[cfg(test)]
+pub(super) fn each_run(
+    capture: impl Fn(usize, &mut [u8]),
+) -> impl FnOnce(&[CapturedRun], &mut [u8]) {
+    move |runs, body| {
+        for run in runs {
+            capture(run.ram_offset(), &mut body[run.body_range()]);
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -201,7 +207,7 @@ mod tests {
             };
             let sizes = Sizes { staging_pages: 32, device_state_bytes: 0, ..Sizes::FULL };
             let mut staging = Staging::new(sizes).expect("allocate the staging buffer");
-            staging.copy(capture(1), &early, 0, 32);
+            staging.copy(each_run(capture(1)), &early, 0, 32);
             staging.update(capture(2), &late);
             let mut found = Vec::new();
             for run in staging.runs() {
@@ -227,9 +233,12 @@ mod tests {
         pages.insert(60..64);
         let mut staging = Staging::new(Sizes::FULL).expect("staging");
         let (mut from, mut seen) = (0, Vec::new());
-        while let Some(next) =
-            staging.copy(|offset, into| ram.copy_out(offset, into), &pages, from, 5)
-        {
+        while let Some(next) = staging.copy(
+            each_run(|offset, into| ram.copy_out(offset, into)),
+            &pages,
+            from,
+            5,
+        ) {
             for run in staging.runs() {
                 for index in 0..run.pages as usize {
                     let at = run.body_offset + index * PAGE_BYTES;

@@ -8,6 +8,10 @@ use crate::disk::{DiskServer, ServedRole};
 use crate::role::RoleServices;
 use crate::spec::Spec;
 use crate::sys::affinity::CpuIsolation;
+use crate::sys::helpers;
+
+/// The threads of a pause contend for the locks of QEMU's address space.
+const HELPERS_MAX: usize = 3;
 
 /// Ends the services when it is dropped.
 pub struct HostServices {
@@ -20,6 +24,8 @@ pub struct HostServices {
 
 impl HostServices {
     pub(super) fn start(spec: &Spec, guest: &impl HostedVm, role: ServedRole) -> Self {
+        let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+        helpers::allow((cpus - 1).min(HELPERS_MAX));
         Self {
             latency: CpuLatency::new(spec.limits.wake_latency_us, Instant::now()),
             is_primary: matches!(role, ServedRole::Primary),

@@ -1,12 +1,24 @@
 //! CPU affinity and scheduling policies; see `sched_setaffinity(2)` and `sched_setscheduler(2)`.
 
 use std::io;
+use std::sync::OnceLock;
 
 use rustix::process::Pid;
 use rustix::thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 
 /// With more CPUs than this, the scheduler nearly always finds an idle one without pinning.
 const PINNING_MAX_CPUS: u32 = 4;
+
+/// The affinity of the engine before its first [`CpuIsolation`].
+static BEFORE_ISOLATION: OnceLock<CpuSet> = OnceLock::new();
+
+/// Frees a new thread from the single CPU that it may have inherited from a [`CpuIsolation`].
+pub fn leave_isolation() {
+    if let Some(cpus) = BEFORE_ISOLATION.get() {
+        // The thread also works on one CPU.
+        let _ = sched_setaffinity(None, cpus);
+    }
+}
 
 /// Keeps the calling thread and another process on disjoint CPUs until dropped.
 #[derive(Debug)]
@@ -44,6 +56,7 @@ impl CpuIsolation {
             original,
             theirs,
         };
+        BEFORE_ISOLATION.get_or_init(|| original);
         // If a call fails, `Drop` undoes the earlier ones.
         sched_setaffinity(None, &alone)?;
         for thread in threads(process)? {

@@ -8,6 +8,7 @@ pub mod core_dump;
 pub mod descriptor;
 pub mod durable_file;
 pub mod file_lock;
+pub mod helpers;
 pub mod interface;
 pub mod kvm;
 pub mod link_events;

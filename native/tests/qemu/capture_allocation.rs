@@ -63,7 +63,12 @@ fn checkpoint_pause_does_not_allocate() {
                 .expect("collect");
             let from = send_excess(&mut guest, &mut staging, &pages, sizes, &mut link);
             let most = sizes.staging_pages;
-            staging.copy(|at, into| guest.capture(at, into), &pages, from, most);
+            staging.copy(
+                |runs, body| guest.capture_runs(runs, body),
+                &pages,
+                from,
+                most,
+            );
             let kind = if from > 0 { &mut large } else { &mut small };
             *kind += usize::from(!pages.is_empty());
             guest.end_capture().expect("release");
@@ -97,7 +102,7 @@ fn send_excess(
     let mut from = 0;
     while excess > 0
         && let Some(next) = staging.copy(
-            |at, into| guest.capture(at, into),
+            |runs, body| guest.capture_runs(runs, body),
             pages,
             from,
             excess.min(sizes.initial_sync_chunk_pages),

@@ -140,13 +140,13 @@ fn fast_link_carries_a_fraction_of_the_dirty_bytes() {
     });
 }
 
-/// Epochs of more than 512 pages are copied while the guest runs, and completed in the pause.
+/// Epochs of at least 2,048 pages are copied while the guest runs, and completed in the pause.
 #[test]
 fn pre_copy_of_large_epochs_keeps_the_replica_consistent() {
     in_guest_lab(|lab| {
         let (first, second, proxy, mut traffic) = protected(lab, "auto", None);
         for _ in 0..30 {
-            guest_command("pages 1500", true);
+            guest_command("pages 2500", true);
         }
         guest_command("dirty 50000", true);
         traffic.wait_progress(30);

@@ -17,7 +17,6 @@ mod tests;
 use std::cell::OnceCell;
 
 use rayon::{ThreadPool, ThreadPoolBuilder};
-use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 
 use self::lane::{Input, Lane};
 use self::neighbours::Neighbours;
@@ -27,6 +26,7 @@ use crate::fault::{Fault, is_injected};
 use crate::guest::Ram;
 use crate::limits::Sizes;
 use crate::page_set::PageSet;
+use crate::sys::affinity;
 use crate::wire::{Codec, PageBatch};
 
 /// A checkpoint with fewer batches wakes no worker.
@@ -62,8 +62,6 @@ pub struct PageEncoder {
     /// The workers fill one set of lanes while the caller sends the other.
     lanes: [Vec<Lane>; 2],
     workers: usize,
-    /// The workers must not inherit the single CPU to which the data thread may be bound later.
-    cpus: Option<CpuSet>,
     pool: OnceCell<Option<ThreadPool>>,
 }
 
@@ -80,7 +78,6 @@ impl PageEncoder {
             pages: Vec::new(),
             lanes: Default::default(),
             workers,
-            cpus: sched_getaffinity(None).ok(),
             pool: OnceCell::new(),
         }
     }
@@ -134,11 +131,7 @@ impl PageEncoder {
         let batch_pages = self.sizes.batch_pages;
         let is_large = self.pages.len() >= PARALLEL_MIN_BATCHES * batch_pages;
         let pool = (is_large && self.workers > 0)
-            .then(|| {
-                self.pool
-                    .get_or_init(|| start(self.workers, self.cpus))
-                    .as_ref()
-            })
+            .then(|| self.pool.get_or_init(|| start(self.workers)).as_ref())
             .flatten();
         let width = pool.map_or(1, ThreadPool::current_num_threads);
         let [filling, full] = &mut self.lanes;
@@ -218,10 +211,10 @@ impl PageEncoder {
     }
 }
 
-fn start(workers: usize, cpus: Option<CpuSet>) -> Option<ThreadPool> {
+fn start(workers: usize) -> Option<ThreadPool> {
     let builder = ThreadPoolBuilder::new()
         .num_threads(workers)
-        .start_handler(move |_| _ = cpus.map(|cpus| sched_setaffinity(None, &cpus)));
+        .start_handler(|_| affinity::leave_isolation());
     let pool = builder
         .thread_name(|index| format!("encode-{index}"))
         .build();

@@ -1,6 +1,7 @@
 //! Sends checkpoints through the encoder to a copy of RAM.
 
 use super::*;
+use crate::checkpoint::staging::each_run;
 use crate::limits::PAGE_BYTES;
 use crate::sys::memory::{MemoryFile, SharedMapping};
 use crate::wire::{
@@ -56,7 +57,7 @@ impl Pair {
             dirty.insert(page..page + 1);
         }
         (self.staging).copy(
-            |offset, into| self.guest.copy_out(offset, into),
+            each_run(|offset, into| self.guest.copy_out(offset, into)),
             &dirty,
             0,
             PAGES,

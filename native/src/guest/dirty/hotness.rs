@@ -118,9 +118,11 @@ impl Hotness {
         self.hot.contains(chunk)
     }
 
-    /// The first run of hot pages at or after `page`.
-    pub fn next_hot(&self, page: usize) -> Option<Range<usize>> {
-        let chunks = self.hot.next_run(page.div_ceil(CHUNK_PAGES), usize::MAX)?;
+    /// The first run of hot pages at or after `page`, truncated to `longest` pages.
+    pub fn next_hot(&self, page: usize, longest: usize) -> Option<Range<usize>> {
+        let chunks = self
+            .hot
+            .next_run(page.div_ceil(CHUNK_PAGES), longest / CHUNK_PAGES)?;
         Some(self.pages_of(chunks))
     }
 

@@ -93,11 +93,6 @@ impl Layout {
         })
     }
 
-    /// The first of [`Layout::spans`].
-    pub fn first_span(&self, pages: Range<usize>) -> Option<Span> {
-        self.spans(pages).next()
-    }
-
     /// The page that has this address.
     pub fn page_at(&self, address: u64) -> Option<usize> {
         self.extents.iter().find_map(|extent| {

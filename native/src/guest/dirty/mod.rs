@@ -41,6 +41,7 @@ pub use write_faults::WriteFaults;
 
 use crate::page_set::PageSet;
 use crate::sys::memory::{MemoryFile, SharedMapping};
+use crate::wire::CapturedRun;
 
 /// A dirty-page tracking error.
 #[derive(Debug, thiserror::Error)]
@@ -217,6 +218,18 @@ impl Tracker {
                 ram.copy_out(offset, into);
                 tracker.captured(offset, into);
             }
+        }
+    }
+
+    /// Like [`Tracker::capture`], for `runs` whose places in `body` ascend.
+    pub fn capture_runs(&mut self, ram: &SharedMapping, runs: &[CapturedRun], body: &mut [u8]) {
+        if let Self::PageTables(tracker) = self
+            && tracker.shares(runs)
+        {
+            return tracker.capture_shared(ram, runs, body);
+        }
+        for run in runs {
+            self.capture(ram, run.ram_offset(), &mut body[run.body_range()]);
         }
     }
 

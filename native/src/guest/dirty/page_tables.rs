@@ -1,5 +1,6 @@
 //! The page-table tracker, which finds dirty pages by write-protecting QEMU's memory with userfaultfd.
 
+use std::convert::Infallible;
 use std::ops::Range;
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
@@ -11,11 +12,16 @@ use super::strategy::Strategy;
 use super::tracked_ram::{Counts, Parts, Scanner, TrackedRam};
 use super::write_faults::WriteFaults;
 use super::{Purpose, TrackerError};
-use crate::limits::QEMU_MAPPINGS;
+use crate::limits::{QEMU_MAPPINGS, SHARED_MIN_RUNS};
 use crate::page_set::PageSet;
+use crate::sys::helpers;
 use crate::sys::memory::{MemoryFile, SharedMapping};
 use crate::sys::pagemap::Pagemap;
 use crate::sys::userfault::{Mode, Userfault};
+use crate::wire::CapturedRun;
+
+/// The runs of pages that a thread copies at a time.
+const GROUP_RUNS: usize = 32;
 
 /// Fallback if `vm.max_map_count` cannot be read.
 const DEFAULT_MAX_MAP_COUNT: usize = 65_530;
@@ -111,7 +117,7 @@ impl PageTables {
         pages: &mut PageSet,
         purpose: Purpose,
     ) -> Result<(), TrackerError> {
-        self.ram_lock.lock().collect(pages, purpose)
+        self.ram_lock.lock().collect(pages, purpose, self.in_pause)
     }
 
     /// Copies pages with hot/cold transitions blocked. See [`super::Tracker::capture`].
@@ -125,6 +131,44 @@ impl PageTables {
         }
         if !self.in_pause {
             self.ram_lock.end_capture();
+        }
+    }
+
+    /// Whether the helpers should share the copy of `runs`.
+    pub(super) fn shares(&self, runs: &[CapturedRun]) -> bool {
+        self.in_pause && runs.len() > SHARED_MIN_RUNS
+    }
+
+    /// Copies pages of the paused guest with the helpers. See [`super::Tracker::capture_runs`].
+    pub(super) fn capture_shared(
+        &self,
+        ram: &SharedMapping,
+        runs: &[CapturedRun],
+        body: &mut [u8],
+    ) {
+        let mut rest = &mut *body;
+        let groups = runs.chunks(GROUP_RUNS).rev().map(|group| {
+            let start = group[0].body_offset;
+            (
+                group,
+                start,
+                rest.split_off_mut(start..)
+                    .expect("the runs ascend in the body"),
+            )
+        });
+        let Ok(()) = helpers::try_for_each(true, groups, |(group, start, into)| {
+            for run in group {
+                let place = run.body_range();
+                ram.copy_out(
+                    run.ram_offset(),
+                    &mut into[place.start - start..place.end - start],
+                );
+            }
+            Ok::<_, Infallible>(())
+        });
+        let mut tracked_ram = self.ram_lock.lock();
+        for run in runs {
+            tracked_ram.captured(run.ram_offset(), &body[run.body_range()]);
         }
     }
 

@@ -1,6 +1,7 @@
 //! Contract tests for the trackers that need no KVM. They track this process's memory, which uses the same kernel code as tracking QEMU.
 
 mod ram_lock;
+mod shared;
 mod working_set;
 
 use std::ops::Range;
@@ -27,10 +28,10 @@ const PAGES: usize = 3000;
 #[derive(Default)]
 pub(super) struct TestHook(Option<(HookPoint, Act)>);
 
-type Act = Box<dyn Fn(&Range<usize>) + Send>;
+type Act = Box<dyn Fn(&Range<usize>) + Send + Sync>;
 
 impl TestHook {
-    fn at(point: HookPoint, act: impl Fn(&Range<usize>) + Send + 'static) -> Self {
+    fn at(point: HookPoint, act: impl Fn(&Range<usize>) + Send + Sync + 'static) -> Self {
         Self(Some((point, Box::new(act))))
     }
 

@@ -27,10 +27,10 @@ use super::layout::{Layout, Span};
 use super::working_set::{self, WorkingSet};
 use super::write_faults::{HandlerLoad, WriteFaults};
 use super::{Purpose, TrackerError};
-use crate::limits::{PAGE_BYTES, REARMED_AT_ONCE_PAGES, SCAN_REGIONS};
+use crate::limits::{PAGE_BYTES, REARMED_AT_ONCE_PAGES};
 use crate::page_set::PageSet;
 use crate::sys::memory::{PrefaultedBuffer, SharedMapping};
-use crate::sys::pagemap::{Pagemap, Rearm, Region};
+use crate::sys::pagemap::{Pagemap, Rearm};
 use crate::sys::userfault::Userfault;
 
 /// Tracking state shared by the collecting thread and the fault handler.
@@ -46,7 +46,8 @@ pub(super) struct TrackedRam {
     hotness: Hotness,
     dirty: PageSet,
     before: PrefaultedBuffer,
-    regions: Box<[Region]>,
+    /// The result of the last scan of the hot chunks.
+    scanned: PageSet,
     protect_calls: u64,
     write_faults: WriteFaults,
     /// The pages of `dirty` that were unprotected without a fault of their own.
@@ -130,7 +131,7 @@ impl TrackedRam {
             .map_err(TrackerError::call("allocating the working set"))?,
             before: PrefaultedBuffer::new(CHUNK_PAGES * PAGE_BYTES)
                 .map_err(TrackerError::call("mmap"))?,
-            regions: vec![Region::default(); SCAN_REGIONS].into_boxed_slice(),
+            scanned: PageSet::new(pages),
             ram: parts.ram,
             layout: parts.layout,
             hotness,
@@ -214,11 +215,12 @@ impl TrackedRam {
         &mut self,
         pages: &mut PageSet,
         purpose: Purpose,
+        is_paused: bool,
     ) -> Result<(), TrackerError> {
         if self.failed {
             return Err(self.failure.take().unwrap_or(TrackerError::Lost));
         }
-        let collected = self.find_written(pages, purpose);
+        let collected = self.find_written(pages, purpose, is_paused);
         self.checked(collected)
     }
 
@@ -290,20 +292,17 @@ impl TrackedRam {
     }
 
     fn protect(&mut self, pages: Range<usize>) -> Result<(), TrackerError> {
-        self.protect_by_temperature(pages, true)
+        self.protect_calls += self.protect_by_temperature(pages, true)?;
+        Ok(())
     }
 
-    /// Skips pages whose chunk has turned hot.
-    fn protect_cold(&mut self, pages: Range<usize>) -> Result<(), TrackerError> {
-        self.protect_by_temperature(pages, false)
-    }
-
+    /// Returns the number of calls.
     fn protect_by_temperature(
-        &mut self,
+        &self,
         pages: Range<usize>,
         hot_too: bool,
-    ) -> Result<(), TrackerError> {
-        let mut rest = pages;
+    ) -> Result<u64, TrackerError> {
+        let (mut rest, mut calls) = (pages, 0);
         while !rest.is_empty() {
             let (part, is_hot) = self.hotness.split(rest.clone());
             rest.start = part.end;
@@ -312,11 +311,11 @@ impl TrackedRam {
                 Some(scanner) => &scanner.hot,
                 None => &self.cold,
             };
-            self.protect_calls += 1;
+            calls += 1;
             self.on(by, part, Userfault::protect)
                 .map_err(TrackerError::call("UFFDIO_WRITEPROTECT"))?;
         }
-        Ok(())
+        Ok(calls)
     }
 
     /// Installs a test hook.

@@ -7,6 +7,7 @@ use crate::guest::dirty::{Purpose, WriteFaults};
 use crate::guest::error::GuestError;
 use crate::page_set::PageSet;
 use crate::sys::memory::SharedMapping;
+use crate::wire::CapturedRun;
 
 /// Guest RAM. It can change concurrently, so callers copy data and never borrow it.
 pub trait Ram {
@@ -110,6 +111,13 @@ pub trait Memory {
     /// them.
     fn capture(&mut self, offset: usize, into: &mut [u8]) {
         self.ram().copy_out(offset, into);
+    }
+
+    /// Like [`Memory::capture`], for `runs` whose places in `body` ascend.
+    fn capture_runs(&mut self, runs: &[CapturedRun], body: &mut [u8]) {
+        for run in runs {
+            self.capture(run.ram_offset(), &mut body[run.body_range()]);
+        }
     }
 
     /// Adds the pages written since the last call to `pages`. Calls `on_progress` periodically during a long scan.

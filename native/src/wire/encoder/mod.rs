@@ -41,6 +41,19 @@ pub struct CapturedRun {
     pub body_offset: usize,
 }
 
+impl CapturedRun {
+    /// The byte offset of the first page in guest RAM.
+    #[expect(clippy::cast_possible_truncation, reason = "guest RAM is mapped")]
+    pub fn ram_offset(&self) -> usize {
+        self.first_page as usize * super::limits::PAGE_BYTES
+    }
+
+    /// The bytes of the body buffer that hold the pages.
+    pub fn body_range(&self) -> Range<usize> {
+        self.body_offset..self.body_offset + self.pages as usize * super::limits::PAGE_BYTES
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct EpochId {
     generation: u64,

@@ -83,7 +83,7 @@ proptest! {
         }
         let mut hot = Vec::new();
         let mut next = 0;
-        while let Some(run) = hotness.next_hot(next) {
+        while let Some(run) = hotness.next_hot(next, usize::MAX) {
             next = run.end;
             hot.extend(run);
         }

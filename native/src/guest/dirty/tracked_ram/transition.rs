@@ -9,7 +9,7 @@ use crate::guest::dirty::TrackerError;
 use crate::guest::dirty::layout::Span;
 use crate::limits::PAGE_BYTES;
 use crate::sys::memory::SharedMapping;
-use crate::sys::pagemap::Rearm;
+use crate::sys::pagemap::{Rearm, Region};
 use crate::sys::userfault::Userfault;
 
 fn snapshot(ram: &SharedMapping, pages: Range<usize>, into: &mut [u8]) {
@@ -69,7 +69,7 @@ impl TrackedRam {
         for Span { start, end, .. } in self.layout.spans(pages.clone()) {
             let (found, _) = scanner
                 .pagemap
-                .scan(start, end, Rearm::ByCaller, &mut self.regions)
+                .scan(start, end, Rearm::ByCaller, &mut [Region::default()])
                 .map_err(TrackerError::call("PAGEMAP_SCAN"))?;
             written += found;
         }

@@ -10,6 +10,7 @@ use crate::guest::{Memory, ProgressCallback};
 use crate::limits::PAGE_BYTES;
 use crate::page_set::PageSet;
 use crate::sys::memory::SharedMapping;
+use crate::wire::CapturedRun;
 
 impl Memory for Guest {
     type Ram = SharedMapping;
@@ -42,6 +43,15 @@ impl Memory for Guest {
 
     fn tracks_without_full_capture(&self) -> bool {
         !matches!(self.tracker, Some(Tracker::Compare(_)))
+    }
+
+    fn capture_runs(&mut self, runs: &[CapturedRun], body: &mut [u8]) {
+        if let Some(tracker) = &mut self.tracker {
+            return tracker.capture_runs(&self.ram, runs, body);
+        }
+        for run in runs {
+            self.capture(run.ram_offset(), &mut body[run.body_range()]);
+        }
     }
 
     fn capture(&mut self, offset: usize, into: &mut [u8]) {

@@ -140,7 +140,7 @@ impl Capture {
             Pages::Pending => &self.pending,
             Pages::Captured => &self.captured,
         };
-        (self.staging).copy(|offset, into| vm.capture(offset, into), set, from, limit)
+        (self.staging).copy(|runs, body| vm.capture_runs(runs, body), set, from, limit)
     }
 
     /// The likely size of the next checkpoint, in pages.

@@ -7,9 +7,9 @@ use crate::guest::Memory;
 use crate::guest::dirty::Purpose;
 use crate::role::primary::{Engine, Failure, Ports};
 
-/// An epoch is large if it fills this fraction of the initial staging area. Copying a smaller one takes less time than QEMU's stop
-/// and save.
-const LARGE_EPOCH_DIVISOR: usize = 8;
+/// An epoch is large if it fills this fraction of the initial staging area. For a smaller one, the second scan and the pages that
+/// change meanwhile delay the output more than the shorter pause is worth.
+const LARGE_EPOCH_DIVISOR: usize = 2;
 /// Comparing this many pages costs about as much as capturing one.
 const COMPARISONS_PER_COPY: usize = 2;
 
@@ -75,7 +75,8 @@ mod tests {
         for (expected, compared, wanted) in [
             (64, 0, false),
             (2500, 0, true),
-            (600, 4096, false),
+            (1000, 0, false),
+            (2100, 8192, false),
             (2500, 4096, true),
             // The compare tracker with 256 MiB of RAM.
             (2500, 65_536, false),
