@@ -56,6 +56,9 @@ pub struct Sizes {
     pub batch_pages: usize,
     /// A checkpoint with this many pages outside the delta cache creates block digests.
     pub scattered_pages: usize,
+    /// The size from which an epoch is copied while the guest runs. Below it, the second scan and the pages that change meanwhile
+    /// delay the output by more than the pause gains.
+    pub pre_copy_pages: usize,
 }
 
 impl Sizes {
@@ -70,6 +73,7 @@ impl Sizes {
         scrub_pages: crate::wire::limits::MAX_SCRUB_PAGES,
         batch_pages: 128,
         scattered_pages: 32,
+        pre_copy_pages: 2048,
     };
 
     /// Returns the sizes for a guest with `pages` pages of RAM.

@@ -219,6 +219,7 @@ impl Node {
             kernel: "simulated".to_owned(),
             sizes: Sizes {
                 staging_pages,
+                pre_copy_pages: staging_pages / 8,
                 device_state_bytes: 8192,
                 delta_cache_pages: 16,
                 initial_sync_chunk_pages: 3,

@@ -1,7 +1,7 @@
 //! Threads that share the work of a long checkpoint pause. The CPUs of the paused guest are idle at that time.
 //!
-//! The calling thread is a member of their pool, so sharing allocates nothing. It also takes back the work of a helper that has not
-//! started, so it never waits for a wake-up on a busy host.
+//! The calling thread is a member of their pool. It takes back the work of a helper that has not started, so it never
+//! waits for a wake-up on a busy host.
 
 use std::cell::{Cell, OnceCell};
 use std::sync::{Mutex, PoisonError};

@@ -146,7 +146,7 @@ fn pre_copy_of_large_epochs_keeps_the_replica_consistent() {
     in_guest_lab(|lab| {
         let (first, second, proxy, mut traffic) = protected(lab, "auto", None);
         for _ in 0..30 {
-            guest_command("pages 2500", true);
+            guest_command("pages 3000", true);
         }
         guest_command("dirty 50000", true);
         traffic.wait_progress(30);

@@ -59,7 +59,9 @@ fn with_tracker(tracker: &str, variables: &[(&str, &str)]) {
         return skip("needs PAGEMAP_SCAN (Linux 6.7)");
     }
     in_guest_lab(|lab| {
-        run_scenario(lab, 128, variables, |spec| {
+        // The helper threads share the scan of this much hot RAM.
+        let pool_mib = if tracker == "pagemap-scan" { 320 } else { 128 };
+        run_scenario(lab, pool_mib, variables, |spec| {
             spec["machine"]["tracker"] = json!(tracker);
         });
     });

@@ -15,6 +15,7 @@ mod neighbours;
 mod tests;
 
 use std::cell::OnceCell;
+use std::sync::mpsc;
 
 use rayon::{ThreadPool, ThreadPoolBuilder};
 
@@ -149,10 +150,18 @@ impl PageEncoder {
             filling.resize_with(filling.len().max(width), Lane::default);
             let filled = if let Some(pool) = pool {
                 pool.in_place_scope(|scope| {
+                    let (busy, all_done) = mpsc::channel::<()>();
                     for (lane, pages) in filling.iter_mut().zip(pages.chunks(batch_pages)) {
-                        scope.spawn(move |_| lane.encode(input, pages));
+                        let busy = busy.clone();
+                        scope.spawn(move |_| {
+                            lane.encode(input, pages);
+                            drop(busy);
+                        });
                     }
                     full[..unsent].iter().for_each(|lane| send(&lane.batch));
+                    // The scope would wait by yielding, because this thread may belong to the pool of `sys::helpers`.
+                    drop(busy);
+                    let _ = all_done.recv();
                 });
                 std::mem::swap(filling, full);
                 unsent = pages.len().div_ceil(batch_pages);

@@ -5,8 +5,8 @@
 //!               └──────── the guest is paused ─────────┘
 //! ```
 //! Pages that do not fit in the staging area are sent in small chunks before `cont`. Their encoding buffers are reserved
-//! before the stop. TLS allocates a temporary buffer for each record. Nothing else allocates during the pause, once its helper
-//! threads have started.
+//! before the stop. TLS allocates a temporary buffer for each record. Apart from the pool of `sys::helpers`, nothing else
+//! allocates during the pause.
 
 use std::time::{Duration, SystemTime};
 

@@ -7,9 +7,6 @@ use crate::guest::Memory;
 use crate::guest::dirty::Purpose;
 use crate::role::primary::{Engine, Failure, Ports};
 
-/// An epoch is large if it fills this fraction of the initial staging area. For a smaller one, the second scan and the pages that
-/// change meanwhile delay the output more than the shorter pause is worth.
-const LARGE_EPOCH_DIVISOR: usize = 2;
 /// Comparing this many pages costs about as much as capturing one.
 const COMPARISONS_PER_COPY: usize = 2;
 
@@ -23,8 +20,8 @@ pub(super) enum PreCopy {
 }
 
 /// Whether copying `expected` pages before the pause is worth a second scan, which compares `compared` pages.
-fn is_worthwhile(expected: usize, compared: usize, staging_pages: usize) -> bool {
-    expected >= staging_pages / LARGE_EPOCH_DIVISOR && compared <= expected * COMPARISONS_PER_COPY
+fn is_worthwhile(expected: usize, compared: usize, min_pages: usize) -> bool {
+    expected >= min_pages && compared <= expected * COMPARISONS_PER_COPY
 }
 
 impl<P: Ports> Checkpoints<'_, P> {
@@ -36,7 +33,7 @@ impl<P: Ports> Checkpoints<'_, P> {
             || !is_worthwhile(
                 expected,
                 self.guest.vm.compared_pages(),
-                engine.sizes.staging_pages,
+                engine.sizes.pre_copy_pages,
             )
         {
             return Ok(PreCopy::Skipped);
@@ -68,7 +65,7 @@ impl Capture {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::STAGING_PAGES;
+    use crate::limits::Sizes;
 
     #[test]
     fn only_a_large_epoch_with_a_cheap_scan_is_pre_copied() {
@@ -81,7 +78,7 @@ mod tests {
             // The compare tracker with 256 MiB of RAM.
             (2500, 65_536, false),
         ] {
-            let found = is_worthwhile(expected, compared, STAGING_PAGES);
+            let found = is_worthwhile(expected, compared, Sizes::FULL.pre_copy_pages);
             assert_eq!(found, wanted, "{expected} dirty, {compared} compared");
         }
     }
