@@ -6,11 +6,14 @@ use lz4_flex::block::{CompressTable, compress_into_with_table, get_maximum_outpu
 use xxhash_rust::xxh3::xxh3_64;
 use zstd::zstd_safe::{CCtx, CParameter};
 
-use super::super::limits::{COMPRESS_MIN_BYTES, SAMPLE_BYTES};
+use super::super::limits::{COMPRESS_MIN_BYTES, PAGE_BYTES, SAMPLE_BYTES};
 use super::{COMPRESSION_HEADER_BYTES, Codec, PayloadDecompressor};
 
 /// Higher levels are several times slower and save only a few percent.
 const ZSTD_LEVEL: i32 = 1;
+/// A trial compresses every Nth page of a payload. N is prime, so that it follows no pattern of the guest's blocks.
+const TRIAL_STEP: usize = 17;
+const TRIAL_MIN_BYTES: usize = 256 << 10;
 
 /// Compresses payloads. Buffers are allocated on first use and reused.
 #[derive(Default)]
@@ -64,6 +67,26 @@ impl PayloadCompressor {
             .as_ref()
             .is_some_and(|sample| sample.len() < SAMPLE_BYTES);
         sampling || (self.codec.is_some() && plain_bytes >= COMPRESS_MIN_BYTES)
+    }
+
+    /// Like [`PayloadCompressor::wants`], but rejects a large payload if an excerpt does not compress. The codec is selected
+    /// for the guest's RAM, and its disk data may be encrypted or already compressed.
+    pub(in super::super) fn wants_after_trial<'p>(
+        &mut self,
+        plain_bytes: usize,
+        parts: impl Iterator<Item = &'p [u8]>,
+    ) -> bool {
+        if self.codec.is_none() || plain_bytes < TRIAL_MIN_BYTES {
+            return self.wants(plain_bytes);
+        }
+        let mut passed = 0;
+        let excerpt = parts
+            .flat_map(|part| part.chunks(PAGE_BYTES))
+            .filter(|piece| {
+                passed += piece.len();
+                (passed / PAGE_BYTES).is_multiple_of(TRIAL_STEP)
+            });
+        self.compress_parts(excerpt).is_some()
     }
 
     /// Starts collecting a sample of subsequent payloads for [`PayloadCompressor::probe_codec`].
@@ -169,4 +192,28 @@ fn zstd() -> Option<CCtx<'static>> {
     let level = CParameter::CompressionLevel(ZSTD_LEVEL);
     context.set_parameter(level).ok()?;
     Some(context)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn trial_rejects_only_data_that_does_not_compress() {
+        let mut random = vec![0; 1 << 20];
+        fastrand::Rng::with_seed(1).fill(&mut random);
+        let mut partly = random.clone();
+        partly[3 << 18..].fill(7);
+        for codec in Codec::ALL {
+            let mut compressor = PayloadCompressor::default();
+            compressor.choose(Some(codec));
+            for write_bytes in [512, 4096, 64 << 10, 1 << 20] {
+                let found = [&random, &partly].map(|data| {
+                    let parts = data.chunks(write_bytes).flat_map(|write| [&[0; 16], write]);
+                    compressor.wants_after_trial(data.len(), parts)
+                });
+                assert_eq!(found, [false, true], "{codec:?}, {write_bytes}");
+            }
+        }
+    }
 }

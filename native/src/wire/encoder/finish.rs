@@ -104,7 +104,11 @@ impl Encoder<'_> {
         let parts = || entries.iter().flat_map(EncodedEntry::parts);
         let payload_bytes = parts().map(<[u8]>::len).sum();
         let header_at = self.reserve_header();
-        if self.direction.compressor.wants(payload_bytes) {
+        if self
+            .direction
+            .compressor
+            .wants_after_trial(payload_bytes, parts())
+        {
             parts().for_each(|part| self.outgoing.head.extend_from_slice(part));
             return self.finish_bulk(kind, epoch_id, header_at, &[], &[]);
         }
