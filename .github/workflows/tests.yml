@@ -56,5 +56,6 @@ jobs:
             cache/kvm-cluster/logs
             cache/logs
             cache/long-results.jsonl
+            cache/nfs-cluster/logs
             cache/reports
             cache/xen/logs

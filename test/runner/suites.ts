@@ -194,6 +194,14 @@ export const LONG_SUITES: readonly Suite[] = [
     kvm: { kernel: 'debian-13' },
   },
   {
+    name: 'nfs-cluster',
+    description: 'Failovers on NFS 4.2 under Pacemaker, without and with a failover journal, in the host VM',
+    packages: ['debootstrap', 'e2fsprogs', 'xz-utils'],
+    images: ['host-vm-xen'],
+    memory_mib: 4600,
+    vitest: [scenarios('nfs-cluster')],
+  },
+  {
     name: 'compare',
     description: 'Compare mode on QEMU and under Pacemaker: matches, fallbacks, promotion of the follower',
     packages: [...CLUSTER, 'qemu-utils'],

@@ -22,7 +22,7 @@ const WAIT = { timeout_ms: 120_000, interval_ms: 250 };
 /** Each reply needs a checkpoint, which takes the only CPU from the cluster. */
 const PAUSE_S = 0.25;
 /** Both nodes and the guest share one CPU. With the default of 100 ms, checkpoints would leave the guest no time to boot. */
-const PARAMETERS = { disk_mode: 'replicated', epoch_age: '1s' };
+const PARAMETERS = { epoch_age: '1s' };
 
 export function say(text: string): void {
   console.error(`${process.uptime().toFixed(1).padStart(6)} s  ${text}`);
@@ -39,11 +39,15 @@ async function protectedAfter(guest: ProtectedGuest, times: number): Promise<str
 }
 
 /** Creates the resource, and returns its primary when the guest has booted. */
-export async function bootGuest(guest: ProtectedGuest, parameters: Parameters = {}): Promise<string> {
+export async function bootGuest(
+  guest: ProtectedGuest,
+  parameters: Parameters,
+  image = DISK,
+): Promise<string> {
   const { lab } = guest;
   await Promise.all([configureFencing(lab), publishSyncAddresses(lab)]);
   // A node's overlay would copy a file of the host VM at the first write, and Kemari refuses a replaced image.
-  for (const node of lab.nodes) await lab.node(node).run(['truncate', '-s', '16M', DISK]);
+  for (const node of lab.nodes) await lab.node(node).run(['truncate', '-s', '16M', image]);
   say('creating the resource');
   await lab.node('n1').run(createCommand(RESOURCE, { ...PARAMETERS, ...parameters }));
   say('waiting for the guest');
@@ -65,7 +69,7 @@ export async function bootGuest(guest: ProtectedGuest, parameters: Parameters = 
 export async function cutPower(
   guest: ProtectedGuest,
   primary: string,
-  observe?: () => Promise<object>,
+  observe?: (writer: WriteVerifier) => Promise<object>,
 ): Promise<object> {
   const { lab } = guest;
   const secondary = guest.other(primary);
@@ -80,7 +84,7 @@ export async function cutPower(
 
   say(`cutting the power of ${primary} after ${writer.entries} writes`);
   await lab.power.crash(primary);
-  const observed = await observe?.();
+  const observed = await observe?.(writer);
   await waitFor('the promotion', async () => (await guest.hotPromotions()) > promotions, WAIT);
   await progress();
   say(`the guest answers on ${secondary}; waiting for ${primary} to rejoin`);

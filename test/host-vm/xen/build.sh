@@ -19,7 +19,7 @@ say() { echo "Xen host VM: $*" >&2; }
 packages=(
 	xen-hypervisor-amd64 xen-utils-4.20 xenstore-utils qemu-system-xen libxen-dev
 	gcc libc6-dev make qemu-utils ipxe-qemu kmod strace busybox-static nftables zstd
-	grub-common grub-pc-bin dpkg-dev
+	grub-common grub-pc-bin dpkg-dev nfs-kernel-server
 )
 
 # Prints the ELF image in a bzImage. Its position is in the setup header; see Linux's Documentation/arch/x86/boot.rst.

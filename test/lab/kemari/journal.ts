@@ -1,7 +1,17 @@
-// Reads what a node's disk holds of a failover journal. Also works while the node is off.
+// Enables the failover journal, and reads what a node's disk holds of it. Reading also works while the node is off.
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import type { Lab } from '../lab.js';
+import { startPcsd } from '../pcsd.js';
+import { loadThresholdApplied } from '../throttle.js';
+import { setUpWitnesses } from './witness.js';
+
+export async function tuneWithJournal({ lab }: { readonly lab: Lab }): Promise<void> {
+  await setUpWitnesses(lab);
+  await startPcsd(lab);
+  await lab.node('n1').run(['kemari', 'tune', '--apply', '--failover-journal']);
+  await loadThresholdApplied(lab);
+}
 
 export const journalPath = (resource: string) => `/var/lib/kemari/${resource}/failover.journal`;
 

@@ -91,6 +91,9 @@ mount -t tmpfs -o mode=1777 tmpfs /tmp
 # Restore the addresses that a test has changed.
 [ ! -e /etc/lab-addresses ] || ip -batch /etc/lab-addresses
 
+# See nfs.ts.
+[ ! -e /etc/lab-nfs ] || mount --all --fstab /etc/lab-nfs
+
 [ ! -e /etc/lab-witness ] || /run/project/test/lab/node/start-witness.sh /run/witness.pid /var/log/witness.log
 
 # A spare node stays outside the cluster.

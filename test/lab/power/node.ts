@@ -1,11 +1,12 @@
 // Controls the power and links of one test node.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { rmSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { mkdir, open, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { NETWORKS, nodeNumber, type Network } from '../networks.js';
+import { command } from './command.js';
 import { setLinks, wireNode } from './network.js';
 import { childOf, inNamespaceOf } from './processes.js';
 import type { VolatileDisks } from './volatile-disks.js';
@@ -96,6 +97,7 @@ export class LabNode {
     await Promise.race([links, sleep(LINKS_TIMEOUT_MS)]);
     const ended = once(running.process, 'exit');
     process.kill(running.init, 'SIGKILL');
+    await this.#abortNfsRequests();
     await ended;
     this.#running = undefined;
     await this.#disks?.off(this.name);
@@ -123,6 +125,20 @@ export class LabNode {
   async uncut(network: Network): Promise<void> {
     this.#disconnected.delete(network);
     if (this.#running) await setLinks(this.name, [network], 'up');
+  }
+
+  /** A killed process would otherwise wait for the unreachable server when it closes its files. */
+  async #abortNfsRequests(): Promise<void> {
+    if (!existsSync(join(this.#paths.run, 'disks', this.name, 'upper/etc/lab-nfs'))) return;
+    // The namespace shows only the node's own mounts. They may be gone already.
+    await command('ip', [
+      'netns',
+      'exec',
+      this.name,
+      'sh',
+      '-c',
+      'echo 1 | tee /sys/fs/nfs/*/shutdown; true',
+    ]);
   }
 
   get #pidFile(): string {

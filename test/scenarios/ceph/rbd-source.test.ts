@@ -1,5 +1,6 @@
 // An imported guest whose disk is an RBD image with a Ceph key and the default features, which include the exclusive lock.
 import { beforeAll, expect, test } from 'vitest';
+import { tuneWithJournal } from '../../lab/kemari/journal.js';
 import { moveCommand } from '../../lab/kemari/resource.js';
 import { nodeAddress } from '../../lab/networks.js';
 import { WriteVerifier } from '../../lab/traffic/write-verifier.js';
@@ -7,7 +8,7 @@ import { waitFor } from '../../lab/wait-for.js';
 import { useProtectedGuest } from '../hooks.js';
 import { kemari, pcsResource } from '../operations/disk-commands.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
-import { resumeOnJournal, tuneWithJournal } from '../witness/journal-steps.js';
+import { resumeOnJournal } from '../witness/journal-steps.js';
 import { createOnRbd, WAIT } from './rbd-guest.js';
 
 let guest: ProtectedGuest;

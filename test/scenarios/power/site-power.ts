@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { beforeAll, expect, test } from 'vitest';
 import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
-import { hasJournal } from '../../lab/kemari/journal.js';
+import { hasJournal, tuneWithJournal } from '../../lab/kemari/journal.js';
 import { createCommand } from '../../lab/kemari/resource.js';
 import { Witness } from '../../lab/kemari/witness.js';
 import { QNETD_ADDRESS } from '../../lab/networks.js';
@@ -15,7 +15,7 @@ import { shell } from '../admin/boot-steps.js';
 import { useProtectedGuest } from '../hooks.js';
 import { installRemoteShell, verifyFrom } from '../operations/remote-shell.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
-import { resumeOnJournal, tuneWithJournal } from '../witness/journal-steps.js';
+import { resumeOnJournal } from '../witness/journal-steps.js';
 
 /** The guest writes each entry to both disks. */
 const [SHARED, REPLICATED] = ['/srv/vm1.img', '/var/lib/images/vm1.img'];

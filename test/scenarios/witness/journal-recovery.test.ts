@@ -1,14 +1,14 @@
 // A failover journal outlives its guest, because the operator disables the VM or the site loses power.
 import { beforeAll, expect, test } from 'vitest';
 import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
-import { hasJournal, journalPath } from '../../lab/kemari/journal.js';
+import { hasJournal, journalPath, tuneWithJournal } from '../../lab/kemari/journal.js';
 import { createCommand } from '../../lab/kemari/resource.js';
 import { delayCalls } from '../../lab/slow-storage.js';
 import { Traffic } from '../../lab/traffic/traffic.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { useProtectedGuest } from '../hooks.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
-import { WAIT, resumeOnJournal, tuneWithJournal } from './journal-steps.js';
+import { WAIT, resumeOnJournal } from './journal-steps.js';
 
 const IMAGE = '/srv/vm1.qcow2';
 const DISK = `<disk type='file'><driver type='qcow2'/><source file='${IMAGE}'/><target dev='vda'/></disk>`;

@@ -2,20 +2,10 @@
 import { expect } from 'vitest';
 import { FENCE_HOLD } from '../../chaos/pending-fencing.js';
 import { hasJournal } from '../../lab/kemari/journal.js';
-import { setUpWitnesses } from '../../lab/kemari/witness.js';
-import { startPcsd } from '../../lab/pcsd.js';
-import { loadThresholdApplied } from '../../lab/throttle.js';
 import { WriteVerifier } from '../../lab/traffic/write-verifier.js';
 import type { ProtectedGuest } from '../protected-guest.js';
 
 export const WAIT = { timeout_ms: 120_000 };
-
-export async function tuneWithJournal({ lab }: ProtectedGuest): Promise<void> {
-  await setUpWitnesses(lab);
-  await startPcsd(lab);
-  await lab.node('n1').run(['kemari', 'tune', '--apply', '--failover-journal'], WAIT);
-  await loadThresholdApplied(lab);
-}
 
 /** Cuts the primary's power, and returns when the guest has confirmed writes in its journal. The fencing waits for `fence`. */
 export async function resumeOnJournal(guest: ProtectedGuest) {

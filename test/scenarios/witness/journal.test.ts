@@ -3,13 +3,13 @@ import { beforeAll, expect, test } from 'vitest';
 import { poweredOff } from '../../chaos/pending-fencing.js';
 import { TARGET, TARGET_ADDRESS, startTarget } from '../../lab/iscsi.js';
 import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
-import { hasJournal, recordsJournal } from '../../lab/kemari/journal.js';
+import { hasJournal, recordsJournal, tuneWithJournal } from '../../lab/kemari/journal.js';
 import { createCommand } from '../../lab/kemari/resource.js';
 import { WriteVerifier } from '../../lab/traffic/write-verifier.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { useProtectedGuest } from '../hooks.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
-import { WAIT, resumeOnJournal, tuneWithJournal } from './journal-steps.js';
+import { WAIT, resumeOnJournal } from './journal-steps.js';
 
 const DISK = `<disk type='network'>
   <source protocol='iscsi' name='${TARGET}/1'><host name='${TARGET_ADDRESS}'/></source><target dev='vda'/>

@@ -26,7 +26,7 @@ if (!isInHostVm())
 say('installing Kemari');
 await installInDom0(process.argv.slice(2));
 await report('xen', { xen: true }, async (guest) => {
-  const primary = await bootGuest(guest);
+  const primary = await bootGuest(guest, { disk_mode: 'replicated' });
   const secondary = guest.other(primary);
   const observed = await cutPower(guest, primary, async () => ({
     domains_after_power_cut: await countDomains(primary, secondary),
