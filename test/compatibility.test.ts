@@ -44,6 +44,11 @@ test.for([
   ['0.4.0', 'n1', 'settings.json', readSettings],
   ['0.4.0', 'n2', 'settings.json', readSettings],
   ['0.4.0', 'n2', 'witness.json', ({ state_dir }: ResourcePaths) => readArming(state_dir)],
+  ['0.5.0', 'n1', 'state.json', readState],
+  ['0.5.0', 'n2', 'state.json', readState],
+  ['0.5.0', 'journal', 'state.json', readState],
+  ['0.5.0', 'n1', 'settings.json', readSettings],
+  ['0.5.0', 'n2', 'settings.json', readSettings],
 ] as const)('release %s: %s/%s loads with all its fields', async ([release, node, file, read]) => {
   const paths = pathsOf(node, { KEMARI_STATE_DIR: releasedPath(release) });
   expect(await read(paths)).toEqual(JSON.parse(released(release, `${node}/${file}`)));
@@ -63,11 +68,14 @@ test('release 0.4.0: witness.key loads and keeps its ID', async () => {
   expect((await readWitnessKey(path)).id).toBe('bcb3c9ddb01fa914');
 });
 
-test.for(['0.1.0', '0.3.0', '0.4.0'] as const)('release %s: the domain XML is accepted', (release) => {
-  expect(() => readDomain(released(release, 'vm1.xml'), 'vm1.xml')).not.toThrow();
-});
+test.for(['0.1.0', '0.3.0', '0.4.0', '0.5.0'] as const)(
+  'release %s: the domain XML is accepted',
+  (release) => {
+    expect(() => readDomain(released(release, 'vm1.xml'), 'vm1.xml')).not.toThrow();
+  },
+);
 
-test.for(['0.3.0', '0.4.0'] as const)('release %s: the help still lists each command', (release) => {
+test.for(['0.3.0', '0.4.0', '0.5.0'] as const)('release %s: the help still lists each command', (release) => {
   const listed = (help: string) =>
     commands.map(({ name }) => name).filter((name) => help.split(/\s+/).includes(name));
   const before = listed(released(release, 'help.txt'));

@@ -73,12 +73,15 @@ test.for([true, false])(
   },
 );
 
-test('the record of release 0.4.0 matches its bitmap, and reveals a replaced disk', async () => {
-  const { paths, change, start } = await recordedNode();
-  await rm(paths.state_dir, { recursive: true });
-  await cp(join(releasedPath('0.4.0'), 'n1'), paths.state_dir, { recursive: true });
-  expect(await findReplacedDisk(paths)).toBeUndefined();
-  await change('vda', LINEAGE);
-  await start(6);
-  expect(await findReplacedDisk(paths)).toBe('vda');
-});
+test.for(['0.4.0', '0.5.0'] as const)(
+  'the record of release %s matches its bitmap, and reveals a replaced disk',
+  async (release) => {
+    const { paths, change, start } = await recordedNode();
+    await rm(paths.state_dir, { recursive: true });
+    await cp(join(releasedPath(release), 'n1'), paths.state_dir, { recursive: true });
+    expect(await findReplacedDisk(paths)).toBeUndefined();
+    await change('vda', LINEAGE);
+    await start(6);
+    expect(await findReplacedDisk(paths)).toBe('vda');
+  },
+);

@@ -11,6 +11,17 @@ import { downgrade, engineRelease, install, startPrevious } from './releases.js'
 
 const COMMAND = createCommand(RESOURCE, { disk_mode: 'replicated' });
 
+test('a rolling downgrade to 0.5.0 keeps the guest running and protected', async (context) => {
+  const guest = await startPrevious(context, '0.5.0', undefined, COMMAND);
+  await underLoad(guest, async (settle) => {
+    await rollingUpgrade(guest, settle, (node) => install(guest, node));
+    await rollingUpgrade(guest, settle, (node) => downgrade(guest, node, '0.5.0'));
+    for (const node of guest.lab.nodes) expect(await engineRelease(guest, node)).toBe('0.5.0');
+    await cutPower(guest);
+  });
+  expect(await guest.coldBoots()).toBe(1);
+});
+
 test('a rolling downgrade of a tuned pair to 0.4.0 keeps the guest running and protected', async (context) => {
   const hosts = () => ProtectedGuest.hosts({ default_timers: true, qdevice: true, fence_duration_s: 10 });
   const guest = await startPrevious(context, '0.4.0', hosts, COMMAND);

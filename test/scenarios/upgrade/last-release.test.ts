@@ -1,14 +1,16 @@
 // The upgrade from the last release, of a VM that the README's commands have created and tuned. The gate runs this test.
 import { expect, test } from 'vitest';
+import { ask } from '../../lab/kemari/guest-shell.js';
 import { createCommand } from '../../lab/kemari/resource.js';
 import { setUpWitnesses } from '../../lab/kemari/witness.js';
 import { startPcsd } from '../../lab/pcsd.js';
+import { COUNTER_PORT } from '../../lab/traffic/traffic.js';
 import { expectRefusal, kemari, outputOf } from '../operations/disk-commands.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 import { underLoad, upgradeNode } from './procedure.js';
 import { failOverTo, install, startPrevious } from './releases.js';
 
-test('a rolling upgrade of a tuned pair from 0.5.0, with a power cut in each direction while the releases are mixed', async (context) => {
+test('a rolling upgrade of a busy guest from 0.5.0, with a power cut in each direction while the releases are mixed', async (context) => {
   const guest = await startPrevious(
     context,
     '0.5.0',
@@ -21,6 +23,9 @@ test('a rolling upgrade of a tuned pair from 0.5.0, with a power cut in each dir
   await startPcsd(lab);
   await underLoad(guest, async (settle) => {
     await tune('n1');
+    // The pool exceeds the delta cache. See test/guests/small/pool.h.
+    expect(await ask(lab, COUNTER_PORT, 'pool 96')).toBe('pool 96');
+    expect(await ask(lab, COUNTER_PORT, 'mix 96 4000')).toMatch(/^mix \d/);
     const { primary: older, secondary: newer } = await guest.armed();
     await upgradeNode(guest, newer, (node) => install(guest, node));
     await settle();
@@ -34,6 +39,7 @@ test('a rolling upgrade of a tuned pair from 0.5.0, with a power cut in each dir
     expect(outputOf(await kemari(guest, newer, 'verify', '--memory', '--json'))).toMatchObject({
       equal: true,
     });
+    expect(await ask(lab, COUNTER_PORT, 'verify')).toBe('verify 1');
   });
   expect(await guest.coldBoots()).toBe(1);
 });

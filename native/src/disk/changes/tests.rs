@@ -145,6 +145,12 @@ fn released_record_still_loads() {
         Uuid::from_u128(0xcdc8_7083_a064_4ab6_9c4d_5ebe_6428_2731),
         Uuid::from_u128(0x8162_6979_36c0_47bd_85d7_2f69_ba30_2205),
     );
+    check_released_record(
+        "0.5.0",
+        2,
+        Uuid::from_u128(0x09cc_655b_ecc0_4edd_923b_690c_e497_44b6),
+        Uuid::from_u128(0x4967_05cb_c4bf_479c_b15c_9734_6925_fc94),
+    );
 }
 
 /// The stamp depends on the original image file, so this function gives the released file the stamp of a new image.

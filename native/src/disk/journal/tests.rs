@@ -1,4 +1,5 @@
 mod crashes;
+mod released;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -259,6 +259,8 @@ fn released_bitmaps_still_load() {
     let third_tpm_id = "73b8881e-40bd-89c5-bd54-469b6c798108";
     let fourth_id = "9bdc8890-7703-8e3c-b4ac-9e1de5517901";
     let fourth_tpm_id = "81ac2403-9f58-8f4b-97e3-674a2627db63";
+    let fifth_id = "6029c77b-7198-8fb0-9e9c-b90601117130";
+    let fifth_tpm_id = "5ff98e1f-08c5-856d-8ce4-fc734db15f3c";
     for (path, id, bytes, parts, dirty_parts) in [
         ("0.1.0/n1/vda.marks", first_id, 16 << 20, 256, 256),
         ("0.1.0/n2/vda.marks", first_id, 16 << 20, 256, 0),
@@ -270,6 +272,10 @@ fn released_bitmaps_still_load() {
         ("0.4.0/n1/tpm.marks", fourth_tpm_id, 512 << 10, 8, 8),
         ("0.4.0/n2/vda.marks", fourth_id, 1 << 20, 16, 0),
         ("0.4.0/n2/tpm.marks", fourth_tpm_id, 512 << 10, 8, 8),
+        ("0.5.0/n1/vda.marks", fifth_id, 1 << 20, 16, 0),
+        ("0.5.0/n1/tpm.marks", fifth_tpm_id, 512 << 10, 8, 8),
+        ("0.5.0/n2/vda.marks", fifth_id, 1 << 20, 16, 0),
+        ("0.5.0/n2/tpm.marks", fifth_tpm_id, 512 << 10, 8, 8),
     ] {
         let file = fs::read(released.join(path)).expect("read the fixture");
         let (page, bits) = file.split_first_chunk().expect("header page");
