@@ -1,8 +1,9 @@
 // Scripts, configurations and stored files of each release keep working. Other tests cover the JSON output (demo/verify.ts
 // and the suite upgrade), the metrics, the backups, the sync key and the engine's files.
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { gunzipSync } from 'node:zlib';
 import { DOMParser } from '@xmldom/xmldom';
 import * as v from 'valibot';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -46,12 +47,20 @@ test.for([
   ['0.4.0', 'n2', 'witness.json', ({ state_dir }: ResourcePaths) => readArming(state_dir)],
   ['0.5.0', 'n1', 'state.json', readState],
   ['0.5.0', 'n2', 'state.json', readState],
-  ['0.5.0', 'journal', 'state.json', readState],
   ['0.5.0', 'n1', 'settings.json', readSettings],
   ['0.5.0', 'n2', 'settings.json', readSettings],
 ] as const)('release %s: %s/%s loads with all its fields', async ([release, node, file, read]) => {
   const paths = pathsOf(node, { KEMARI_STATE_DIR: releasedPath(release) });
   expect(await read(paths)).toEqual(JSON.parse(released(release, `${node}/${file}`)));
+});
+
+test('release 0.5.0: state.json keeps its reference to a journal', async () => {
+  const folder = await mkdtemp(join(tmpdir(), 'kemari-released-'));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  const paths = pathsOf('vm1', { KEMARI_STATE_DIR: folder });
+  await cp(join(releasedPath('0.5.0'), 'journal'), paths.state_dir, { recursive: true });
+  await writeFile(paths.journal, gunzipSync(await readFile(`${paths.journal}.gz`)));
+  expect(await readState(paths)).toEqual(JSON.parse(released('0.5.0', 'journal/state.json')));
 });
 
 test('release 0.4.0: .selftest.json loads with all its fields', async () => {

@@ -73,15 +73,19 @@ test.for([true, false])(
   },
 );
 
-test.for(['0.4.0', '0.5.0'] as const)(
+// Both samples are of generation 2. The record of 0.4.0 has no generation, so it never expires.
+test.for([
+  ['0.4.0', 6],
+  ['0.5.0', 2],
+] as const)(
   'the record of release %s matches its bitmap, and reveals a replaced disk',
-  async (release) => {
+  async ([release, generation]) => {
     const { paths, change, start } = await recordedNode();
     await rm(paths.state_dir, { recursive: true });
     await cp(join(releasedPath(release), 'n1'), paths.state_dir, { recursive: true });
     expect(await findReplacedDisk(paths)).toBeUndefined();
     await change('vda', LINEAGE);
-    await start(6);
+    await start(generation);
     expect(await findReplacedDisk(paths)).toBe('vda');
   },
 );
