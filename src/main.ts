@@ -23,6 +23,9 @@ async function run(argv: readonly string[]): Promise<number> {
           spawnRestart: async (env) => {
             await (await program()).spawnRestart(env);
           },
+          demoteInMonitor: async (env) => {
+            await (await program()).demoteInMonitor(env);
+          },
           monitorDeep: async (env) => await (await program()).monitorDeep(env),
           monitorUnstarted: async (env) => await (await program()).monitorUnstarted(env),
         }),

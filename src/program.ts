@@ -52,6 +52,7 @@ export const program: Program = {
   monitorFallback: (env, why) =>
     reportErrors(async () => (await import('./actions/monitor/fallback.js')).monitorFallback(env, why)),
   spawnRestart: async (env) => (await import('./actions/restart-instance.js')).spawnRestart(env),
+  demoteInMonitor: async (env) => (await import('./actions/omitted-demote.js')).demoteInMonitor(env),
   monitorDeep: (env) =>
     reportErrors(async () => (await import('./actions/monitor/deep.js')).monitorDeep(env)),
   monitorUnstarted: (env) =>

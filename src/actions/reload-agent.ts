@@ -1,12 +1,13 @@
 import { monotonic } from '../common/clock.js';
 import { tuningOf } from '../config/engine-spec.js';
-import { actionBudget } from '../pacemaker/environment.js';
+import { actionBudget, isRunByPacemaker } from '../pacemaker/environment.js';
 import { forgetDegraded } from '../pacemaker/degraded-monitors.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { clearPendingReload, initialParameters, writeParameters } from '../pacemaker/parameter-record.js';
 import { differingNames, textsOf } from '../pacemaker/parameter-texts.js';
 import { writeExitReason } from '../pacemaker/exit-reason.js';
 import { readParameters } from '../pacemaker/parameters.js';
+import { recordReload } from '../pacemaker/stale-monitor.js';
 import { bounded } from '../common/bounded.js';
 import { elide, messageOf, toAgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
@@ -47,6 +48,7 @@ export async function reloadAgent(env: Environment): Promise<number> {
   }
   // Pacemaker restarts the monitors after a reload. Their first result is then its only record of this node's role.
   forgetDegraded(paths.run_dir);
+  if (isRunByPacemaker(env)) recordReload(paths.run_dir);
   return exitCode.ok;
 }
 

@@ -1,9 +1,9 @@
 import { monotonic } from '../common/clock.js';
 import { withEngine, type EngineClient } from '../engine/client.js';
 import { askToPowerOff, hasPoweredOff } from '../engine/power-off.js';
-import { actionBudget, resourceName } from '../pacemaker/environment.js';
+import { actionBudget, isRunByPacemaker, resourceName } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
-import { recordPromoted } from '../pacemaker/stale-monitor.js';
+import { isPromotedByPacemaker, recordPromoted } from '../pacemaker/stale-monitor.js';
 import { withRecordedParameters } from '../pacemaker/parameter-record.js';
 import { bounded } from '../common/bounded.js';
 import { AgentError, messageOf, toAgentError } from '../common/error.js';
@@ -18,7 +18,7 @@ import { ensureSupervisor } from '../supervisor/client/await-supervisor.js';
 import { pathsIfStartable, wasStarted } from './context.js';
 import { cancelDeferredStart } from './deferred-start.js';
 import { isForced } from './force-stop.js';
-import { handBack } from './hand-back.js';
+import { demoteBeforeStop } from './omitted-demote.js';
 import { nodeOf } from './node.js';
 import { planStop, shutdownTime, type StopPlan } from './plan-stop.js';
 import { shutdownMode, withShutdownMode } from './shutdown-mode.js';
@@ -37,12 +37,13 @@ export async function stop(given: Environment): Promise<number> {
     writeAll(2, `${resourceName(given)} is not a valid resource name: nothing to stop\n`);
     return exitCode.ok;
   }
+  const lacksDemote = isRunByPacemaker(given) && isPromotedByPacemaker(paths.run_dir);
   recordPromoted(paths.run_dir, false);
   const latest = withRecordedParameters(paths.run_dir, given, ['force_stop', 'shutdown_mode']);
   const began = monotonic();
   await cancelDeferredStart(paths);
   await clearStartFailure(paths);
-  await stopInstance(paths, withoutRejected(paths.run_dir, latest), began);
+  await stopInstance(paths, withoutRejected(paths.run_dir, latest), began, lacksDemote);
   return exitCode.ok;
 }
 
@@ -51,12 +52,13 @@ export async function stopInstance(
   paths: ResourcePaths,
   env: Environment,
   began = monotonic(),
+  lacksDemote = false,
 ): Promise<void> {
   const budget = actionBudget(env);
   const plan = planStop(budget);
   const node = nodeOf(env).catch(() => undefined);
   try {
-    await stopGracefully(paths, env, plan, began);
+    await stopGracefully(paths, env, plan, began, lacksDemote);
   } catch {
     if (!isForced(env))
       await powerOffDirectly(paths, env, began + plan.graceful_until_ms).catch(() => undefined);
@@ -74,9 +76,10 @@ async function stopGracefully(
   env: Environment,
   plan: StopPlan,
   began: number,
+  lacksDemote: boolean,
 ): Promise<void> {
   await pingOrRestart(paths, env, plan.restart_ms);
-  await handBack(paths, plan.graceful_until_ms / 4);
+  await demoteBeforeStop(paths, plan.graceful_until_ms / 4, lacksDemote);
   const left = began + plan.graceful_until_ms - monotonic();
   const shutdown_ms = isForced(env) ? 0 : shutdownTime(plan, left);
   await withShutdownMode(env, (mode) =>

@@ -1,15 +1,19 @@
 // A DC that is elected during a promote action does not know of it, and starts the monitor for the Unpromoted role.
 // That monitor runs after the promotion. If it reported the Promoted role, Pacemaker would restart the guest.
 // A result of 0 leaves the recorded promotion in force, and the next transition replaces the monitor.
+// Pacemaker also starts that monitor if it gives the role to another node during a reload, because it records a reload as a start.
+// No demote follows then, so the monitor must switch the guest over.
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import type { Environment } from '../common/paths.js';
 import { metaAttribute } from './environment.js';
 
 const markerOf = (run_dir: string): string => `${run_dir}/promoted-by-pacemaker`;
+const reloadMarkerOf = (run_dir: string): string => `${run_dir}/reloaded-since-promote`;
 
 /** Records whether Pacemaker's last change of this instance's role was a promotion. Never throws. */
 export function recordPromoted(run_dir: string, isPromoted: boolean): void {
   try {
+    rmSync(reloadMarkerOf(run_dir), { force: true });
     if (isPromoted) writeFileSync(markerOf(run_dir), '', { mode: 0o600 });
     else rmSync(markerOf(run_dir), { force: true });
   } catch {
@@ -17,7 +21,24 @@ export function recordPromoted(run_dir: string, isPromoted: boolean): void {
   }
 }
 
+/** Records that a reload replaces Pacemaker's record of the promotion. Never throws. */
+export function recordReload(run_dir: string): void {
+  try {
+    writeFileSync(reloadMarkerOf(run_dir), '', { mode: 0o600 });
+  } catch {
+    // The action must not fail for this.
+  }
+}
+
+/** Whether Pacemaker has promoted this instance, and has neither demoted nor stopped it since. */
+export const isPromotedByPacemaker = (run_dir: string): boolean => existsSync(markerOf(run_dir));
+
 /** Whether this monitor expects the role that Pacemaker's own promotion has ended. */
 export function isStaleMonitor(env: Environment, run_dir: string): boolean {
-  return /^(?:Unpromoted|Slave)$/i.test(metaAttribute(env, 'role') ?? '') && existsSync(markerOf(run_dir));
+  return /^(?:Unpromoted|Slave)$/i.test(metaAttribute(env, 'role') ?? '') && isPromotedByPacemaker(run_dir);
+}
+
+/** Whether this monitor shows that Pacemaker has taken the Promoted role away without a demote. */
+export function isDemoteOmitted(env: Environment, run_dir: string): boolean {
+  return isStaleMonitor(env, run_dir) && existsSync(reloadMarkerOf(run_dir));
 }

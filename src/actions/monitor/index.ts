@@ -10,7 +10,7 @@ import {
 import { exitCode } from '../../pacemaker/exit-codes.js';
 import { recordParameters } from '../../pacemaker/parameter-record.js';
 import { writeExitReason } from '../../pacemaker/exit-reason.js';
-import { isStaleMonitor } from '../../pacemaker/stale-monitor.js';
+import { isDemoteOmitted, isStaleMonitor } from '../../pacemaker/stale-monitor.js';
 import { toAgentError, type AgentError } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { Environment, ResourcePaths } from '../../common/paths.js';
@@ -29,6 +29,8 @@ export interface MonitorHandlers {
   monitorUnstarted(env: Environment): Promise<number>;
   /** The instance must restart before it can get a replica. */
   spawnRestart(env: Environment): Promise<void>;
+  /** Pacemaker takes this primary for a secondary. */
+  demoteInMonitor(env: Environment): Promise<void>;
   /** OCF_CHECK_LEVEL is 10 or higher. */
   monitorDeep(env: Environment): Promise<number>;
 }
@@ -67,6 +69,10 @@ export async function monitor(env: Environment, handlers: MonitorHandlers): Prom
     return await handlers.monitorFallback(env, { code, message });
   }
   if (status.details.restart_due === true && isRecurring(env)) await handlers.spawnRestart(env);
+  if (status.monitor.code === exitCode.promoted && isRecurring(env) && isDemoteOmitted(env, paths.run_dir)) {
+    await handlers.demoteInMonitor(env);
+    return exitCode.ok;
+  }
   return reportMonitorResult(status.monitor, env);
 }
 

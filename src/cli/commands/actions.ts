@@ -7,13 +7,14 @@ export const actionCommands: readonly Command[] = [
     summary: 'Report the state of the resource on this node (OCF action)',
     kind: 'action',
     run: async (env) => {
-      const [{ monitor }, fallback, deep, { spawnRestart }] = await Promise.all([
+      const [{ monitor }, fallback, deep, { spawnRestart }, { demoteInMonitor }] = await Promise.all([
         import('../../actions/monitor/index.js'),
         import('../../actions/monitor/fallback.js'),
         import('../../actions/monitor/deep.js'),
         import('../../actions/restart-instance.js'),
+        import('../../actions/omitted-demote.js'),
       ]);
-      return await monitor(env, { ...fallback, ...deep, spawnRestart });
+      return await monitor(env, { ...fallback, ...deep, spawnRestart, demoteInMonitor });
     },
   },
   {

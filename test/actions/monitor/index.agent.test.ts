@@ -61,6 +61,23 @@ test('a monitor for the Unpromoted role succeeds after a promotion that a new DC
   expect(await host.run('monitor')).toMatchObject({ code: 8 });
 });
 
+test.for([
+  ['protected', ['promote', 'reload-agent'], 1],
+  ['protected', ['promote', 'reload-agent', 'promote'], 0],
+  ['solo', ['promote', 'reload-agent'], 0],
+] as const)(
+  'a monitor for the Unpromoted role finds a %s guest after %j, and sends %i demotes',
+  async ([state, actions, demotes]) => {
+    const host = await Host.create({ status: { role: 'primary', state, generation: 2 } });
+    for (const action of ['start', ...actions]) expect(await host.run(action)).toMatchObject({ code: 0 });
+    const unpromoted = { ...recurring, OCF_RESKEY_CRM_meta_role: 'Unpromoted' };
+    expect(await host.run('monitor', unpromoted)).toMatchObject({ code: 0 });
+    expect((await host.journal()).filter((line) => line.includes('"command":"demote"'))).toHaveLength(
+      demotes,
+    );
+  },
+);
+
 test('a monitor for the Unpromoted role reports a guest that Pacemaker did not promote', async () => {
   const host = await Host.create({ status: { role: 'primary', state: 'protected', generation: 2 } });
   await host.run('start');

@@ -48,7 +48,8 @@ export async function upgradeNode(guest: ProtectedGuest, node: string, update: U
 
 /** Upgrades the secondary, then the primary. */
 export async function rollingUpgrade(guest: ProtectedGuest, settle: Settle, update: Update): Promise<void> {
-  const primary = await guest.primary();
+  // Pacemaker lists no primary for a moment after a reload.
+  const primary = await waitFor('a primary', () => guest.primary(), WAIT);
   const secondary = guest.other(primary);
   for (const node of [secondary, primary]) {
     await upgradeNode(guest, node, update);
