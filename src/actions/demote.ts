@@ -56,13 +56,23 @@ async function isOrphaned(paths: ResourcePaths): Promise<boolean> {
   return left.length === 0 && (await isEngineAlive(paths, record));
 }
 
-async function requestDemote(env: Environment, paths: ResourcePaths, deadline: number): Promise<void> {
+/** @param wait_ms how long to wait for the reply. The demotion continues until `deadline` in any case. */
+export async function requestDemote(
+  env: Environment,
+  paths: ResourcePaths,
+  deadline: number,
+  wait_ms?: number,
+): Promise<void> {
   const left = deadline - monotonic();
   const timeout_ms = Math.max(Math.floor(left - limits.action_margin_ms), 1);
   const shutdown_ms = isForced(env)
     ? 0
     : Math.max(timeout_ms - limits.end_guest_reserve_ms, Math.floor(timeout_ms / 2));
   await withShutdownMode(env, (mode) =>
-    askSupervisor(paths.supervisor_socket, { command: 'demote', timeout_ms, shutdown_ms, ...mode }, left),
+    askSupervisor(
+      paths.supervisor_socket,
+      { command: 'demote', timeout_ms, shutdown_ms, ...mode },
+      wait_ms ?? left,
+    ),
   );
 }

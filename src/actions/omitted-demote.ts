@@ -1,15 +1,18 @@
 import { bounded } from '../common/bounded.js';
+import { monotonic } from '../common/clock.js';
 import { messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { Environment, ResourcePaths } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
 import { withEngine } from '../engine/client.js';
+import { viewCluster } from '../pacemaker/cluster-view.js';
 import { actionBudget } from '../pacemaker/environment.js';
 import { keepsInstance } from '../pacemaker/next-transition.js';
 import { recordPromoted } from '../pacemaker/stale-monitor.js';
+import { cib } from '../pacemaker/tools.js';
 import { readProcessRecord } from '../state/process-record.js';
-import { askSupervisor } from '../supervisor/client/client.js';
 import { contextOf } from './context.js';
+import { requestDemote } from './demote.js';
 
 /**
  * Switches the guest over if Pacemaker takes its primary for a secondary, and therefore stops it without a demote. This affects
@@ -19,38 +22,46 @@ import { contextOf } from './context.js';
  */
 export async function demoteBeforeStop(
   paths: ResourcePaths,
+  env: Environment,
   budget_ms: number,
   lacksDemote: boolean,
 ): Promise<void> {
-  const timeout_ms = Math.max(Math.floor(Math.min(budget_ms / 2, limits.whole_cib_ms)), 1);
+  const deadline = monotonic() + budget_ms;
+  const query_ms = Math.ceil(Math.min(budget_ms / 4, limits.whole_cib_ms));
   try {
     if (!lacksDemote && typeof (await readProcessRecord(paths)).ahead_since !== 'number') return;
     const { state, peer } = await withEngine(paths.engine_socket, (engine) => engine.status());
-    if (state !== 'protected' || !peer.node || !(await keepsInstance(paths.resource, peer.node, timeout_ms)))
-      return;
-    await switchOver(paths, timeout_ms);
+    const hasTarget = state === 'protected' || (lacksDemote && (state === 'syncing' || state === 'frozen'));
+    if (hasTarget && peer.node && (await keepsInstance(paths.resource, peer.node, query_ms)))
+      await requestDemote(env, paths, deadline);
   } catch (error) {
-    writeAll(2, `failed to switch the guest over before the stop; shutting it down: ${messageOf(error)}\n`);
+    writeAll(
+      2,
+      `the switchover of ${paths.resource} has not completed; the stop continues: ${messageOf(error)}\n`,
+    );
   }
 }
 
 /**
- * Switches a protected guest over from a monitor, because Pacemaker has omitted the demote. An unprotected guest keeps running.
- * Never throws: the next monitor tries again.
+ * Switches a protected guest over from a monitor, because Pacemaker has omitted the demote. An unprotected or unmanaged guest
+ * keeps running. Never throws.
  */
 export async function demoteInMonitor(env: Environment): Promise<void> {
   const { paths } = contextOf(env);
-  const timeout_ms = Math.ceil(actionBudget(env) / 2);
-  const demote = async (): Promise<void> => {
-    const { state } = await withEngine(paths.engine_socket, (engine) => engine.status());
-    if (state === 'protected') await switchOver(paths, timeout_ms);
-  };
-  await bounded('the switchover', demote(), timeout_ms).catch((error: unknown) => {
-    writeAll(2, `failed to switch the guest over; the next monitor tries again: ${messageOf(error)}\n`);
-  });
-}
-
-async function switchOver(paths: ResourcePaths, timeout_ms: number): Promise<void> {
-  await askSupervisor(paths.supervisor_socket, { command: 'demote', timeout_ms, shutdown_ms: 0 }, timeout_ms);
-  recordPromoted(paths.run_dir, false);
+  const step_ms = Math.ceil(actionBudget(env) / 4);
+  try {
+    const [{ state }, root] = await bounded(
+      'the queries before the switchover',
+      Promise.all([withEngine(paths.engine_socket, (engine) => engine.status()), cib()]),
+      step_ms,
+    );
+    if (state !== 'protected' || !viewCluster(root, paths.resource).managed) return;
+    await requestDemote(env, paths, monotonic() + limits.omitted_demote_ms, step_ms);
+    recordPromoted(paths.run_dir, false);
+  } catch (error) {
+    writeAll(
+      2,
+      `the switchover of ${paths.resource} has not completed; the next monitor checks it again: ${messageOf(error)}\n`,
+    );
+  }
 }

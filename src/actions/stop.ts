@@ -79,7 +79,7 @@ async function stopGracefully(
   lacksDemote: boolean,
 ): Promise<void> {
   await pingOrRestart(paths, env, plan.restart_ms);
-  await demoteBeforeStop(paths, plan.graceful_until_ms / 4, lacksDemote);
+  await demoteBeforeStop(paths, env, plan.graceful_until_ms / 2, lacksDemote);
   const left = began + plan.graceful_until_ms - monotonic();
   const shutdown_ms = isForced(env) ? 0 : shutdownTime(plan, left);
   await withShutdownMode(env, (mode) =>

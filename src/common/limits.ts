@@ -50,6 +50,8 @@ export const limits = {
   promote_reserve_ms: 5_000,
   /** How long a guest may run on the switchover target without a promote from Pacemaker. */
   unpromoted_ms: 300_000,
+  /** A demotion that a monitor starts. Like the demote action, it must outlast the fencing of a failed target. */
+  omitted_demote_ms: 120_000,
   /** Delay from the demote after a failed promote to the next attempt. */
   promote_again_ms: 3_000,
   /** Graceful stop of the engine before it is killed. */

@@ -57,7 +57,8 @@ export async function monitor(env: Environment, handlers: MonitorHandlers): Prom
   const paths = pathsIfStartable(env);
   if (paths && (await isStartDeferred(paths))) return exitCode.ok;
   if (!paths || !wasStarted(paths)) return await handlers.monitorUnstarted(env);
-  if (checkLevel(env) >= QEMU_LEVEL) return await handlers.monitorDeep(env);
+  const lacksDemote = isRecurring(env) && isDemoteOmitted(env, paths.run_dir);
+  if (checkLevel(env) >= QEMU_LEVEL && !lacksDemote) return await handlers.monitorDeep(env);
   if (isRecurring(env)) recordParameters(paths.run_dir, env);
   const budget = Math.min(actionBudget(env), limits.monitor_ms);
   let status;
@@ -69,7 +70,7 @@ export async function monitor(env: Environment, handlers: MonitorHandlers): Prom
     return await handlers.monitorFallback(env, { code, message });
   }
   if (status.details.restart_due === true && isRecurring(env)) await handlers.spawnRestart(env);
-  if (status.monitor.code === exitCode.promoted && isRecurring(env) && isDemoteOmitted(env, paths.run_dir)) {
+  if (status.monitor.code === exitCode.promoted && lacksDemote) {
     await handlers.demoteInMonitor(env);
     return exitCode.ok;
   }

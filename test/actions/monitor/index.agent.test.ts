@@ -78,6 +78,22 @@ test.for([
   },
 );
 
+test('a monitor for the Unpromoted role switches only a managed guest over, and allows time for a fencing', async () => {
+  const host = await Host.create({ status: { role: 'primary', state: 'protected', generation: 2 } });
+  for (const action of ['start', 'promote', 'reload-agent']) await host.run(action);
+  const demotes = async () => {
+    const deep = { ...recurring, OCF_RESKEY_CRM_meta_role: 'Unpromoted', OCF_CHECK_LEVEL: '10' };
+    expect(await host.run('monitor', deep)).toMatchObject({ code: 0 });
+    return (await host.journal()).filter((line) => line.includes('"command":"demote"')).join();
+  };
+  await host.setCib('protected', (cib) =>
+    cib.replace('</cluster_property_set>', '<nvpair id="m" name="maintenance-mode" value="true"/>$&'),
+  );
+  expect(await demotes()).toBe('');
+  await host.setCib('protected');
+  expect(Number(/"timeout_ms":(\d+)/.exec(await demotes())?.[1])).toBeGreaterThan(60_000);
+});
+
 test('a monitor for the Unpromoted role reports a guest that Pacemaker did not promote', async () => {
   const host = await Host.create({ status: { role: 'primary', state: 'protected', generation: 2 } });
   await host.run('start');

@@ -37,3 +37,17 @@ test.for([
   expect(await guest.coldBoots()).toBe(boots);
   await connection.answered(20);
 });
+
+test('a standby of the primary during a reload waits for the initial sync', async () => {
+  const primary = await guest.protected();
+  const [host, secondary] = [guest.lab.node(primary), guest.other(primary)];
+  const [connection, boots] = [await startTraffic(guest), await guest.coldBoots()];
+  await host.run(['pcs', 'resource', 'update', 'vm1', 'resync_rate=4', '--wait'], WAIT);
+  for (const verb of ['standby', 'unstandby'])
+    await host.run(['pcs', 'node', verb, secondary, '--wait'], WAIT);
+  await guest.state(primary, ['syncing']);
+  await host.run(['sh', '-ec', DURING_RELOAD, '4s', `pcs node standby ${primary}`], WAIT);
+  await guest.promotedOn(secondary, WAIT.timeout_ms);
+  expect(await guest.coldBoots()).toBe(boots);
+  await connection.answered(20);
+});
