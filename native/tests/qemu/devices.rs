@@ -170,6 +170,8 @@ fn extra_qemu_arguments_survive_failover() {
             let path = format!("/proc/{}/cmdline", engine.qemu_pid());
             let given = std::fs::read_to_string(path).expect("a command line");
             let given: Vec<&str> = given.trim_end_matches('\0').split('\0').collect();
+            let thread_names = ["-name", "debug-threads=on"];
+            let given = given.strip_suffix(&thread_names).unwrap_or(&given);
             assert!(given.ends_with(&words), "{given:?}");
         },
     );
