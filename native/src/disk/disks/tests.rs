@@ -165,6 +165,36 @@ fn nothing_reaches_the_store_before_its_ack() {
 }
 
 #[test]
+fn only_the_first_flush_after_a_write_joins_an_epoch() {
+    let folder = tempfile::tempdir().expect("create or locate the directory");
+    let disks = disks(&folder, 1 << 20);
+    let disk = disks.device(0);
+    let write = || (disk.write(0, Bytes::from_owner(Buffer::new(BLOCK)))).expect("write");
+    let mut epoch = 0;
+    let mut end_epoch = |flushes| {
+        (0..flushes).for_each(|_| disk.flush().expect("flush"));
+        epoch += 1;
+        let writes = disks.seal(epoch);
+        disks.start_writeback(&acked(epoch));
+        wait_for(&disks);
+        disks.note_durable();
+        writes.load().flushes
+    };
+    write();
+    disks.hold();
+    assert_eq!(end_epoch(1), 1, "the write has bypassed the buffer");
+    assert_eq!([end_epoch(1), end_epoch(0), end_epoch(2)], [0; 3]);
+    write();
+    assert_eq!([end_epoch(2), end_epoch(1)], [1, 0]);
+    write();
+    assert_eq!([end_epoch(0), end_epoch(1), end_epoch(1)], [0, 1, 0]);
+    disks.enable_write_through(&Solo::cold_start(1));
+    write();
+    disks.hold();
+    assert_eq!(end_epoch(1), 1, "the guest has written while unprotected");
+}
+
+#[test]
 fn full_buffer_blocks_writes() {
     let folder = tempfile::tempdir().expect("create or locate the directory");
     let disks = disks(&folder, 10 * BLOCK);

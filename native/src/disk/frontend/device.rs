@@ -240,6 +240,9 @@ impl Medium for Device<'_> {
             state.record_failed(self.number);
             return Err(Failure::Io);
         }
+        if state.mode == Mode::Held && !state.has_ended && state.buffer.is_flushed(self.number) {
+            return Ok(());
+        }
         drop(state);
         // All I/O is direct, so a failed flush can be repeated.
         let stops = self.store().error_policy().stop_on_write;

@@ -68,13 +68,7 @@ impl Log {
 
     /// Whether a flush of `disk` would order anything. The merge flushes all disks after each batch.
     pub fn is_unflushed(&self, disk: usize) -> bool {
-        let parts = self
-            .open
-            .segments()
-            .iter()
-            .map(|segment| &segment.disks[disk]);
-        let mut unflushed = parts.rev().take_while(|part| !part.flushed);
-        unflushed.any(|part| !part.written.is_empty())
+        self.open.ends_with_flush_of(disk) == Some(false)
     }
 
     pub fn is_cut_due(&self) -> bool {

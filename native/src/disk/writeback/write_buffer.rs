@@ -26,6 +26,8 @@ pub struct WriteBuffer {
     due: VecDeque<Arc<Writes>>,
     /// Shared by all epochs without writes, to avoid an allocation while the guest is paused.
     none: Arc<Writes>,
+    /// For each disk, whether its last request before the current epoch was a buffered flush.
+    was_flushed: Vec<bool>,
 }
 
 impl WriteBuffer {
@@ -37,6 +39,7 @@ impl WriteBuffer {
             sealed: None,
             due: VecDeque::new(),
             none: Arc::new(Writes::new(disks)),
+            was_flushed: vec![false; disks],
         }
     }
 
@@ -45,9 +48,17 @@ impl WriteBuffer {
         self.open.write(disk, offset, data);
     }
 
-    /// Adds a flush to the current epoch.
+    /// Adds a flush to the current epoch, unless the disk [needs none](Self::is_flushed).
     pub fn flush(&mut self, disk: usize) {
-        self.open.flush(disk);
+        if !self.is_flushed(disk) {
+            self.open.flush(disk);
+        }
+    }
+
+    /// Whether the last request for `disk` was a buffered flush, in any epoch. That flush covers all writes, and later output
+    /// already waits for it. QEMU flushes at every pause, so a further flush would give every epoch work for the disks.
+    pub fn is_flushed(&self, disk: usize) -> bool {
+        (self.open.ends_with_flush_of(disk)).unwrap_or(self.was_flushed[disk])
     }
 
     /// The writes of the current epoch.
@@ -100,6 +111,9 @@ impl WriteBuffer {
     /// If another epoch is sealed already.
     pub fn seal(&mut self, epoch: u64) -> Arc<Writes> {
         assert!(self.sealed.is_none(), "only one epoch may be in flight");
+        for disk in 0..self.disks {
+            self.was_flushed[disk] = self.is_flushed(disk);
+        }
         let writes = if self.open.is_empty() {
             Arc::clone(&self.none)
         } else {
@@ -126,6 +140,8 @@ impl WriteBuffer {
     /// Queues all writes for writeback because the guest runs unprotected, and returns them.
     pub fn start_writeback_of_all(&mut self, _permit: &Solo) -> Arc<Writes> {
         self.unseal();
+        // Further writes bypass the buffer.
+        self.was_flushed.fill(false);
         let writes = std::mem::replace(&mut self.open, Writes::new(self.disks));
         self.queue_writeback(Arc::new(writes))
     }
@@ -306,6 +322,22 @@ mod tests {
         assert!(!buffer.is_settled());
         buffer.complete_writeback();
         assert!(buffer.is_settled());
+    }
+
+    #[test]
+    fn a_flush_covers_only_its_own_disk_and_survives_a_failed_transaction() {
+        let mut buffer = WriteBuffer::new(2);
+        buffer.current().zero(0, 0..1, false);
+        buffer.current().zero(1, 0..1, false);
+        buffer.flush(0);
+        buffer.seal(1);
+        assert_eq!([0, 1].map(|disk| buffer.is_flushed(disk)), [true, false]);
+        buffer.flush(0);
+        buffer.current().zero(0, 1..2, false);
+        buffer.flush(1);
+        buffer.unseal();
+        assert_eq!([0, 1].map(|disk| buffer.is_flushed(disk)), [false, true]);
+        assert_eq!(buffer.load().flushes, 2);
     }
 
     #[test]

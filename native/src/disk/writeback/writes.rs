@@ -69,6 +69,13 @@ impl Writes {
         self.segments.last().is_some_and(Segment::is_flushed)
     }
 
+    /// Whether the last request for `disk` is a flush. Returns `None` if the log has no request for it.
+    pub fn ends_with_flush_of(&self, disk: usize) -> Option<bool> {
+        let mut parts = self.segments.iter().map(|segment| &segment.disks[disk]);
+        let last = parts.rfind(|part| part.flushed || !part.written.is_empty());
+        last.map(|part| part.flushed)
+    }
+
     /// An upper bound on memory use, in bytes. A partly overwritten buffer stays allocated in full.
     pub fn charged(&self) -> usize {
         self.charged
