@@ -216,6 +216,8 @@ pub const COPY_AHEAD: usize = 4;
 pub const COPY_STUCK_AFTER: Duration = Duration::from_secs(5);
 /// Retry interval for a failed disk write.
 pub const DISK_RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval at which a flush that follows no write still reaches the disks of both hosts, to reveal a dead or hung one.
+pub const DISK_IDLE_FLUSH_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval for clearing obsolete dirty bits in the bitmap files.
 pub const BITMAP_CLEAN_INTERVAL: Duration = Duration::from_secs(30);
 /// Interval at which a secondary makes an NFS server recall the delegations on the shared disks.

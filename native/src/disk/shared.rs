@@ -17,8 +17,8 @@ use super::writeback::write_buffer::WriteBuffer;
 use super::writeback::writes::Writes;
 use crate::alive::Alive;
 use crate::limits::{
-    DISK_DELAY_MAX, DISK_FAILOVER_WAIT, DISK_FAILOVER_WAIT_INTERVAL, DISK_RETRY_INTERVAL,
-    VCPU_STOP_TIME,
+    DISK_DELAY_MAX, DISK_FAILOVER_WAIT, DISK_FAILOVER_WAIT_INTERVAL, DISK_IDLE_FLUSH_INTERVAL,
+    DISK_RETRY_INTERVAL, VCPU_STOP_TIME,
 };
 use crate::wake::Wake;
 
@@ -116,6 +116,8 @@ pub struct State {
     /// Disks with a flush error that the guest has not received yet. QEMU flushes at every pause and ignores the result. A
     /// flush by the resync reader also consumes the error.
     pub pending_flush_errors: BTreeSet<usize>,
+    /// When each disk last received a flush that was not dropped.
+    pub flushed_at: Vec<Instant>,
     /// Set when the disks are dropped, to release all waiters.
     pub has_ended: bool,
 }
@@ -143,6 +145,14 @@ impl State {
         if let Some(mirror) = &mut self.mirror {
             mirror.distrust(disk);
         }
+    }
+
+    /// Whether a flush of `disk` would neither store a write nor be due as a test of the backends.
+    pub fn drops_flush(&self, disk: usize) -> bool {
+        self.mode == Mode::Held
+            && !self.has_ended
+            && self.buffer.is_flushed(disk)
+            && self.flushed_at[disk].elapsed() < DISK_IDLE_FLUSH_INTERVAL
     }
 
     /// Whether a new write must block.
@@ -229,6 +239,7 @@ impl Shared {
                 lost: None,
                 refused: None,
                 pending_flush_errors: BTreeSet::new(),
+                flushed_at: vec![Instant::now(); stores.len()],
                 has_ended: false,
             }),
             counters: stores.iter().map(|_| Counters::default()).collect(),

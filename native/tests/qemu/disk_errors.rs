@@ -1,4 +1,4 @@
-//! Read errors of a backend, which nbdkit injects while a file exists.
+//! Errors of a backend. nbdkit injects read errors while a file exists.
 
 use std::fs;
 use std::io::Write;
@@ -62,6 +62,28 @@ fn failed_read_is_repeated_on_the_other_copy() {
         assert_eq!(verifier.read_reply(), "noted 20\n");
         verifier.write(5);
         assert_eq!(stored(&disks[1].1), 25);
+    });
+}
+
+#[test]
+fn idle_guest_fails_over_from_a_dead_backend() {
+    in_guest_lab(|lab| {
+        let mut disks = [1, 2].map(|node| served(lab, node));
+        let [mut first, second] = [1, 2].map(|node| {
+            let disk = &mut disks[usize::from(node) - 1].0;
+            disk["marks"] = json!(lab.folder().join(format!("{node}.marks")));
+            Engine::start(&with(spec(lab, node), disk.clone()))
+        });
+        first.promote("cold", 1).expect("cold");
+        first.wait_state("protected");
+        let mut verifier = WriteVerifier::open();
+        verifier.write(20);
+        let [(.., server), (_, image, _, _other_server)] = disks;
+        drop(server);
+        assert!(!first.wait_exit().success());
+        second.promote("hot", 2).expect("hot");
+        verifier.write(5);
+        assert_eq!(stored(&image), 25);
     });
 }
 

@@ -1,5 +1,6 @@
 mod slow_and_failing;
 
+use std::cell::Cell;
 use std::fs;
 use std::ops::Range;
 use std::os::unix::net::UnixListener;
@@ -18,6 +19,7 @@ use crate::disk::backend::buffer::Buffer;
 use crate::disk::frontend::server::Medium;
 use crate::disk::replication::copies::{DiskReplicas, Identity, ReplicaBitmap};
 use crate::disk::{Bitmap, Contents, Location};
+use crate::limits::DISK_IDLE_FLUSH_INTERVAL;
 use crate::release::Awaited;
 use crate::wire::Header;
 
@@ -165,14 +167,17 @@ fn nothing_reaches_the_store_before_its_ack() {
 }
 
 #[test]
-fn only_the_first_flush_after_a_write_joins_an_epoch() {
+fn a_flush_joins_an_epoch_only_after_a_write_or_an_interval() {
     let folder = tempfile::tempdir().expect("create or locate the directory");
     let disks = disks(&folder, 1 << 20);
     let disk = disks.device(0);
     let write = || (disk.write(0, Bytes::from_owner(Buffer::new(BLOCK)))).expect("write");
-    let mut epoch = 0;
+    let (mut epoch, is_due) = (0, Cell::new(false));
     let mut end_epoch = |flushes| {
+        let age = DISK_IDLE_FLUSH_INTERVAL * u32::from(is_due.take());
+        disks.shared.lock().flushed_at[0] = Instant::now().checked_sub(age).expect("subtract");
         (0..flushes).for_each(|_| disk.flush().expect("flush"));
+        assert!(flushes == 0 || disks.shared.lock().drops_flush(0));
         epoch += 1;
         let writes = disks.seal(epoch);
         disks.start_writeback(&acked(epoch));
@@ -188,6 +193,8 @@ fn only_the_first_flush_after_a_write_joins_an_epoch() {
     assert_eq!([end_epoch(2), end_epoch(1)], [1, 0]);
     write();
     assert_eq!([end_epoch(0), end_epoch(1), end_epoch(1)], [0, 1, 0]);
+    is_due.set(true);
+    assert_eq!(end_epoch(1), 1, "an idle disk is tested");
     disks.enable_write_through(&Solo::cold_start(1));
     write();
     disks.hold();

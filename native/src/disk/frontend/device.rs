@@ -240,9 +240,10 @@ impl Medium for Device<'_> {
             state.record_failed(self.number);
             return Err(Failure::Io);
         }
-        if state.mode == Mode::Held && !state.has_ended && state.buffer.is_flushed(self.number) {
+        if state.drops_flush(self.number) {
             return Ok(());
         }
+        state.flushed_at[self.number] = Instant::now();
         drop(state);
         // All I/O is direct, so a failed flush can be repeated.
         let stops = self.store().error_policy().stop_on_write;

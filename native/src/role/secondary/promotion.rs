@@ -170,7 +170,7 @@ impl<P: Ports> Secondary<P> {
         if is_deferred {
             disks.defer_replay(last.clone());
         }
-        // QEMU adds a flush to every epoch. It needs no wait, because all earlier epochs are durable.
+        // An epoch can contain only a flush. That needs no wait, because all earlier epochs are durable.
         is_deferred && last.bytes() > 0
     }
 
