@@ -255,6 +255,7 @@ where
             scrub_pages: 4,
             batch_pages: 2,
             scattered_pages: 2,
+            pre_copy_pages: 2,
         },
         shared_status: SharedStatus::new(first_status(&spec, id, &platform, 1), Alive::default()),
         events: EventSender::discarding().expect("create the event sender"),
