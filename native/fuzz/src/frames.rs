@@ -5,10 +5,11 @@
 
 use std::io::Write;
 
+use kemari_engine::network::SourceAddress;
 use kemari_engine::role::replica::ReplicaState;
 use kemari_engine::wire::{
     Base, CapturedRun, Codec, ControlKind, DeviceBase, FrameKind, Outgoing, Progress, SendState,
-    TransactionHeader, device_state_hash, page_hash,
+    TransactionHeader, addresses, device_state_hash, page_hash, scrub,
 };
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -129,11 +130,12 @@ pub fn headings(wire: &[u8]) -> (Vec<Heading>, usize) {
 }
 
 /// The frame types that a secondary sends, except heartbeats. It answers each heartbeat that has a generation.
-const REPLY_KINDS: [FrameKind; 4] = [
+const REPLY_KINDS: [FrameKind; 5] = [
     FrameKind::Ack,
     FrameKind::HandoverAck,
     FrameKind::EndAck,
     FrameKind::TrialResult,
+    FrameKind::ScrubDigests,
 ];
 
 pub fn run(data: &[u8]) {
@@ -266,6 +268,22 @@ fn connection(codec: Option<Codec>) -> Vec<u8> {
         }),
     );
     encoder.commit();
+    let address = SourceAddress {
+        mac: [2; 6],
+        vlan: Some(7),
+    };
+    encoder.control(
+        ControlKind::Addresses,
+        1,
+        0,
+        &addresses::encode(&[(0, address)]),
+    );
+    encoder.control(
+        ControlKind::ScrubRequest,
+        1,
+        0,
+        &scrub::encode_request(&(2..6)),
+    );
     encoder.control(
         if codec.is_none() {
             ControlKind::End
@@ -392,9 +410,9 @@ mod tests {
 
     #[test]
     fn seeds_cover_a_complete_connection() {
-        use FrameKind::{Ack, EndAck, HandoverAck, TrialResult};
+        use FrameKind::{Ack, EndAck, HandoverAck, ScrubDigests, TrialResult};
         for (seed, last) in seeds().iter().zip([EndAck, HandoverAck, HandoverAck]) {
-            assert_eq!(play(seed), [TrialResult, Ack, Ack, last]);
+            assert_eq!(play(seed), [TrialResult, Ack, Ack, ScrubDigests, last]);
         }
     }
 }
