@@ -36,6 +36,18 @@ fn served(lab: &Lab, node: u8) -> (Value, PathBuf, PathBuf, impl Sized) {
     (disk, image, trigger, guard)
 }
 
+/// Starts a protected guest with a replicated disk. `copies` has the disk specification of each node.
+fn protect_replicated(lab: &Lab, copies: [&Value; 2]) -> [Engine; 2] {
+    let engines = [1, 2].map(|node| {
+        let mut disk = copies[usize::from(node) - 1].clone();
+        disk["marks"] = json!(lab.folder().join(format!("{node}.marks")));
+        Engine::start(&with(spec(lab, node), disk))
+    });
+    engines[0].promote("cold", 1).expect("cold");
+    engines[0].wait_state("protected");
+    engines
+}
+
 /// Starts the errors, and asks the guest to read its entries.
 fn read_with_errors(trigger: &Path, verifier: &mut WriteVerifier) {
     fs::write(trigger, "").expect("enable the errors");
@@ -45,14 +57,8 @@ fn read_with_errors(trigger: &Path, verifier: &mut WriteVerifier) {
 #[test]
 fn failed_read_is_repeated_on_the_other_copy() {
     in_guest_lab(|lab| {
-        let mut disks = [1, 2].map(|node| served(lab, node));
-        let [first, second] = [1, 2].map(|node| {
-            let disk = &mut disks[usize::from(node) - 1].0;
-            disk["marks"] = json!(lab.folder().join(format!("{node}.marks")));
-            Engine::start(&with(spec(lab, node), disk.clone()))
-        });
-        first.promote("cold", 1).expect("cold");
-        first.wait_state("protected");
+        let disks = [1, 2].map(|node| served(lab, node));
+        let [first, second] = protect_replicated(lab, [&disks[0].0, &disks[1].0]);
         let mut verifier = WriteVerifier::open();
         verifier.write(20);
         read_with_errors(&disks[0].2, &mut verifier);
@@ -68,14 +74,8 @@ fn failed_read_is_repeated_on_the_other_copy() {
 #[test]
 fn idle_guest_fails_over_from_a_dead_backend() {
     in_guest_lab(|lab| {
-        let mut disks = [1, 2].map(|node| served(lab, node));
-        let [mut first, second] = [1, 2].map(|node| {
-            let disk = &mut disks[usize::from(node) - 1].0;
-            disk["marks"] = json!(lab.folder().join(format!("{node}.marks")));
-            Engine::start(&with(spec(lab, node), disk.clone()))
-        });
-        first.promote("cold", 1).expect("cold");
-        first.wait_state("protected");
+        let disks = [1, 2].map(|node| served(lab, node));
+        let [mut first, second] = protect_replicated(lab, [&disks[0].0, &disks[1].0]);
         let mut verifier = WriteVerifier::open();
         verifier.write(20);
         let [(.., server), (_, image, _, _other_server)] = disks;
