@@ -7,6 +7,7 @@ import { matchesName } from '../former-names.js';
 import { DEFAULT_GUEST, type GuestKind } from '../guest.js';
 import { lastingFaults } from '../lasting-faults.js';
 import { faultsNamed } from '../plan.js';
+import { PACEMAKER_RESTART } from '../sequences/hosts.js';
 import type { Action, AdminContext } from './action.js';
 import { CONFLICT } from './conflict.js';
 import { NODE_ACTIONS } from './nodes.js';
@@ -74,9 +75,14 @@ const overlapping = fc
 const overlap = fc
   .tuple(singleFault, overlapping)
   .map(([[fault, side], action]) => during(fault, side, action));
-const anyFault = fc.constantFrom(
-  ...faultsNamed('').filter(({ needsTwoNode, lasts }) => !needsTwoNode && !lasts),
-);
+
+/** After a restart, Pacemaker may demote the guest before it has probed the storage again. */
+const withStorage = (fault: Fault): Fault =>
+  fault.name === PACEMAKER_RESTART.name ? { ...fault, then: 'either' } : fault;
+
+const anyFault = fc
+  .constantFrom(...faultsNamed('').filter(({ needsTwoNode, lasts }) => !needsTwoNode && !lasts))
+  .map(withStorage);
 
 const held = (fault: fc.Arbitrary<Fault<AdminContext>>, max_ms: number) =>
   fc.record({ fault, holds_ms: fc.integer({ min: 0, max: max_ms }), is_planned: fc.constant(max_ms === 0) });

@@ -35,6 +35,13 @@ async function resumeManagement(context: FaultContext, side: Side): Promise<void
   await leaveMaintenance(context, side);
 }
 
+export const PACEMAKER_RESTART: Sequence = {
+  name: 'Pacemaker stops on the primary host in maintenance mode',
+  then: 'stays',
+  begin: (context) => stopPacemakerInMaintenance(context, 'primary'),
+  end: (context) => resumeManagement(context, 'primary'),
+};
+
 export const HOSTS: readonly Sequence[] = [
   {
     name: 'the secondary host fails in maintenance mode',
@@ -48,12 +55,7 @@ export const HOSTS: readonly Sequence[] = [
       await leaveMaintenance(context, 'secondary');
     },
   },
-  {
-    name: 'Pacemaker stops on the primary host in maintenance mode',
-    then: 'stays',
-    begin: (context) => stopPacemakerInMaintenance(context, 'primary'),
-    end: (context) => resumeManagement(context, 'primary'),
-  },
+  PACEMAKER_RESTART,
   {
     // Leaving the cluster is no fencing confirmation: the replica still exists.
     name: 'Pacemaker stops on the secondary host in maintenance mode, then the replication link fails',
