@@ -131,9 +131,9 @@ test.for(SUITES)('suite $name has a unique name, a stage and buildable images', 
 
 // A missing entry would otherwise show only on a freshly installed host.
 test.for([
-  ['guest-pc', /\bpc_spec\b/],
-  ['guest-tpm', /\btpm_spec\b|guest-tpm/],
-  ['guest-debian', /\bdebian_spec\b/],
+  ['guest-pc', /\bpc_(?:spec|image)\b/],
+  ['guest-tpm', /\btpm_(?:spec|image)\b|guest-tpm/],
+  ['guest-debian', /\bdebian_(?:spec|image)\b/],
   ['guest-disk', /\bcreateWithDatabases\b/],
   ['debian-13', /'trixie'/],
   ['ovmf', /\/usr\/share\/OVMF/],

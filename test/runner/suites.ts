@@ -289,7 +289,7 @@ export const LONG_SUITES: readonly Suite[] = [
     description:
       'Guests on Xen, with and without PV drivers, and a failover under Pacemaker, in an emulated host VM',
     packages: ['debootstrap', 'e2fsprogs', 'xz-utils'],
-    images: ['host-vm-xen'],
+    images: ['host-vm-xen', 'guest-pc'],
     memory_mib: 4600,
     qemu: modules('xen'),
     xen: true,
