@@ -15,7 +15,7 @@ const TOKEN_MS = 3000;
 /** The monitor intervals of ocf/examples/create.sh, in seconds. */
 const MONITORS_S = [5, 10] as const;
 /** The settings of docs/sizing.md. By default, a busy node runs one action at a time, and each promotion waits its turn. */
-const PROPERTIES = ['load-threshold=1000%', 'node-action-limit=32'];
+const PROPERTIES = ['load-threshold=0%', 'node-action-limit=32'];
 export const FLEET_TIMEOUT_MS = 600_000;
 
 /** The nodes of a protected guest. */
