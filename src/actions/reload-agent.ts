@@ -36,12 +36,15 @@ const FIXED_IN_OLDER_RELEASES = [
  */
 export async function reloadAgent(env: Environment): Promise<number> {
   const { paths } = contextOf(env);
-  const deadline = monotonic() + actionBudget(env);
-  await awaitDeferredStart(paths, deadline);
+  const [began_at, budget_ms] = [monotonic(), actionBudget(env)];
+  // A timeout is a failure too, and a busy node needs seconds to start and end this process.
+  // The supervisor also applies the recorded values without a request.
+  const deadline = began_at + Math.min(budget_ms / 3, limits.reload_ms);
+  await awaitDeferredStart(paths, began_at + budget_ms);
   if (!wasStarted(paths)) throw await noRunDirError(paths);
   writeParameters(paths.run_dir, env);
   try {
-    await ensureSupervisor(paths, env, deadline - monotonic());
+    await ensureSupervisor(paths, env, began_at + budget_ms - monotonic());
     await applyParameters(paths, env, deadline);
   } catch (error) {
     writeAll(2, `the supervisor has not applied the parameters yet: ${messageOf(error)}\n`);

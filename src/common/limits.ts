@@ -290,6 +290,8 @@ export const limits = {
   metrics_idle_ms: 30_000,
   /** Samples that `kemari top` keeps for each VM, which is more than a terminal has columns. */
   top_samples: 600,
+  /** A reload's wait for the supervisor. Pacemaker starts no failover meanwhile. */
+  reload_ms: 15_000,
   /** Default timeout of an action. */
   action_ms: 60_000,
   /** Time reserved for an action to clean up and exit before Pacemaker kills it. */

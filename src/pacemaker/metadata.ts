@@ -26,7 +26,7 @@ export const advice: readonly ActionAdvice[] = [
   { name: 'monitor', timeout: '20s', interval: '10s', role: 'Unpromoted' },
   { name: 'monitor', timeout: '20s', interval: '5s', role: 'Promoted', on_fail: 'demote' },
   { name: 'monitor', timeout: '30s', interval: '31s', role: 'Promoted', depth: '20' },
-  { name: 'reload-agent', timeout: '20s' },
+  { name: 'reload-agent', timeout: '120s' },
   { name: 'notify', timeout: '10s' },
   { name: 'meta-data', timeout: '5s' },
   { name: 'validate-all', timeout: '20s' },
