@@ -140,7 +140,10 @@ export class OutageCluster {
   async tune(...options: string[]): Promise<void> {
     await this.ready();
     await startPcsd(this.lab);
-    const output = await this.#run(['kemari', 'tune', '--apply', '--json', ...options]);
+    // The command reloads one VM after the other.
+    const timeout_ms = WAIT.timeout_ms * this.guests.length;
+    const command = ['kemari', 'tune', '--apply', '--json', ...options];
+    const output = await this.lab.node('n1').run(command, { timeout_ms });
     await appendFile(join(this.lab.run, 'tune.log'), `${output}\n`);
     const refusal = (JSON.parse(output) as Pick<Plan, 'advice'>).advice.find(({ refused }) => refused);
     if (refusal) throw new Error(`kemari tune refused a change: ${refusal.reason}`);
