@@ -72,7 +72,8 @@ async function promoteInstance(env: Environment, deadline: number): Promise<numb
   if (isReloadPending(paths.run_dir)) {
     const { applyParameters } = await import('./reload-agent.js');
     // The guest is already running, so a failed reload must not fail the promotion. The reload stays pending.
-    await applyParameters(paths, env, deadline).catch(() => undefined);
+    const reload_deadline = monotonic() + Math.min((deadline - monotonic()) / 3, limits.reload_ms);
+    await applyParameters(paths, env, reload_deadline).catch(() => undefined);
   }
   if ((answer['promoted'] === 'cold' || wasBooted) && scripts !== '') {
     const { awaitBoot } = await import('./await-boot.js');

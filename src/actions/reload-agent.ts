@@ -36,15 +36,22 @@ const FIXED_IN_OLDER_RELEASES = [
  */
 export async function reloadAgent(env: Environment): Promise<number> {
   const { paths } = contextOf(env);
-  const [began_at, budget_ms] = [monotonic(), actionBudget(env)];
+  const budget_ms = actionBudget(env);
   // A timeout is a failure too, and a busy node needs seconds to start and end this process.
-  // The supervisor also applies the recorded values without a request.
-  const deadline = began_at + Math.min(budget_ms / 3, limits.reload_ms);
-  await awaitDeferredStart(paths, began_at + budget_ms);
+  // Since release 0.3.0, the supervisor also applies the recorded values without a request.
+  const deadline = monotonic() + Math.min(budget_ms / 3, limits.reload_ms);
+  try {
+    await awaitDeferredStart(paths, deadline);
+  } catch {
+    writeAll(2, `${paths.resource} is still starting: a later monitor records the new parameters\n`);
+    return exitCode.ok;
+  }
   if (!wasStarted(paths)) throw await noRunDirError(paths);
   writeParameters(paths.run_dir, env);
   try {
-    await ensureSupervisor(paths, env, began_at + budget_ms - monotonic());
+    // With a shorter budget, `ensureSupervisor` would kill a supervisor that is only slow.
+    const answer = ensureSupervisor(paths, env, budget_ms);
+    await bounded('waiting for the supervisor', answer, Math.max(deadline - monotonic(), 1));
     await applyParameters(paths, env, deadline);
   } catch (error) {
     writeAll(2, `the supervisor has not applied the parameters yet: ${messageOf(error)}\n`);

@@ -72,6 +72,24 @@ test.each(['start', 'reload-agent'])('%s waits for a deferred start', async (act
   expect(await host.status()).toMatchObject({ phase: 'running' });
 });
 
+test('a reload succeeds if the deferred start outlasts it, and a monitor hands over the values', async () => {
+  const host = await startDuringFailover();
+  const [background] = await findBackground(host.paths.deferred_start);
+  if (!background) throw new Error('there is no deferred start');
+  const changed = { ...PROMOTABLE, OCF_RESKEY_log_level: 'debug' };
+  process.kill(background.pid, 'SIGSTOP');
+  const result = await host
+    .run('reload-agent', { ...changed, OCF_RESKEY_CRM_meta_timeout: '1000' })
+    .finally(() => process.kill(background.pid, 'SIGCONT'));
+  expect(result).toMatchObject({ code: 0 });
+  await promotePeer(host);
+  await finished(host);
+  expect(await host.run('monitor', { ...RECURRING, ...changed })).toMatchObject({ code: 0 });
+  await expect
+    .poll(() => JSON.parse(readFileSync(host.paths.launch, 'utf8')) as unknown, { timeout: 60_000 })
+    .toMatchObject({ log_level: 'debug' });
+});
+
 test('promote waits for a deferred start and then refuses to boot a second guest', async () => {
   const host = await startDuringFailover();
   const promoting = host.run('promote');

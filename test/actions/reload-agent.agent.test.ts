@@ -39,20 +39,26 @@ test('reload applies new values to the engine and saves them', async () => {
   expect(JSON.parse(await readFile(host.paths.launch, 'utf8'))).toMatchObject({ log_level: 'debug' });
 });
 
-test('reload waits for at most a third of its timeout, and the values apply later', async () => {
-  const host = await Host.create({ status: inSync });
-  await host.run('start');
-  const { engine } = await host.record();
-  if (!engine) throw new Error('there is no engine');
-  process.kill(engine.pid, 'SIGSTOP');
-  const { code, stderr } = await host
-    .run('reload-agent', { ...other, OCF_RESKEY_CRM_meta_timeout: '6000' })
-    .finally(() => process.kill(engine.pid, 'SIGCONT'));
-  expect(code).toBe(0);
-  const wait_ms = Number(/has not applied the parameters yet: .* (\d+) ms/.exec(stderr)?.[1]);
-  expect(wait_ms, stderr).toBeLessThanOrEqual(2000);
-  await expect.poll(async () => (await host.journal()).join(), { timeout: 60_000 }).toContain('"configure"');
-});
+test.each(['engine', 'supervisor'] as const)(
+  'reload waits for a stalled %s for at most a third of its timeout, and the values apply later',
+  async (name) => {
+    const host = await Host.create({ status: inSync });
+    await host.run('start');
+    const stalled = (await host.record())[name];
+    if (!stalled) throw new Error(`there is no ${name}`);
+    process.kill(stalled.pid, 'SIGSTOP');
+    const { code, stderr } = await host
+      .run('reload-agent', { ...other, OCF_RESKEY_CRM_meta_timeout: '6000' })
+      .finally(() => process.kill(stalled.pid, 'SIGCONT'));
+    expect(code).toBe(0);
+    const wait_ms = Number(/has not applied the parameters yet: .* (\d+) ms/.exec(stderr)?.[1]);
+    expect(wait_ms, stderr).toBeLessThanOrEqual(2000);
+    await expect
+      .poll(async () => (await host.journal()).join(), { timeout: 60_000 })
+      .toContain('"configure"');
+    expect((await host.record())[name]).toEqual(stalled);
+  },
+);
 
 test('reload restarts a dead supervisor', async () => {
   const host = await Host.create({ status: inSync });

@@ -27,6 +27,18 @@ async function restartSecondary(): Promise<void> {
   await guest.protected();
 }
 
+test('a change of the reload timeout restarts no instance', async () => {
+  const { lab } = guest;
+  const engines = () => Promise.all(lab.nodes.map(async (node) => (await guest.engine(node)).engine_id));
+  const before = await engines();
+  for (const timeout of ['20s', '120s']) {
+    await update('op', 'reload-agent', 'interval=0s', `timeout=${timeout}`, '--wait');
+    const query = ['cibadmin', '--query', '--xpath', '//op[@name="reload-agent"]'];
+    expect((await lab.node('n1').run(query)).match(/timeout="\w+"/g)).toEqual([`timeout="${timeout}"`]);
+  }
+  expect(await engines()).toEqual(before);
+});
+
 test('without an RDMA device, rdma=true keeps the replica, and status and doctor report TCP', async () => {
   const { lab } = guest;
   const syncs = await engineLogCount(guest, 'starting initial sync');
