@@ -23,7 +23,10 @@ async function run([program, ...args]: CommandLine): Promise<void> {
 }
 
 /** Skips the changes that need pcsd if it is unreachable, and stops at the first change that fails. Never throws. */
-export async function applyChanges(changes: readonly Change[]): Promise<Outcome> {
+export async function applyChanges(
+  changes: readonly Change[],
+  showProgress: (line: string) => void,
+): Promise<Outcome> {
   const [applied, undo, errors]: [string[], string[], string[]] = [[], [], []];
   // pcs would otherwise write corosync.conf on the nodes that it reaches, and fail afterwards.
   const hasPcsd =
@@ -42,6 +45,7 @@ export async function applyChanges(changes: readonly Change[]): Promise<Outcome>
     undo.unshift(...change.undo.map(commandText));
     try {
       for (const command of change.commands) {
+        showProgress(`Running: ${commandText(command)}`);
         await run(command);
         if (change.id === 'witness' || change.id === 'journal') await awaitIdle();
       }

@@ -45,7 +45,11 @@ export async function tune({ apply, json, token, failover_journal }: TuneOptions
     if (!json) writeAll(1, lines.map((line) => `${printable(line)}\n`).join(''));
   };
   print(describePlan(plan));
-  const outcome = apply ? await applyChanges(plan.changes) : undefined;
+  const outcome = apply
+    ? await applyChanges(plan.changes, (line) => {
+        print([line]);
+      })
+    : undefined;
   const again = `kemari tune --apply${token_ms === undefined ? '' : ` --token ${token_ms}`}${failover_journal ? ' --failover-journal' : ''}`;
   if (plan.changes.length > 0)
     print(['', ...(outcome ? describeOutcome(outcome) : [`To make these changes, run: ${again}`])]);

@@ -97,6 +97,7 @@ test('tune changes a running cluster, and its undo commands restore it', async (
 
   const { exit_code, stdout } = await tune('n1', '--apply');
   expect(exit_code).toBe(0);
+  expect(stdout).toMatch(/^Running: crm_resource .*witness/m);
   await expectTimers(TUNED_TIMERS);
   expect(await settings()).toEqual(TUNED_SETTINGS);
   expect((await report('n2', '--apply')).changes).toEqual([]);
