@@ -1,4 +1,5 @@
 import { reportErrors } from './cli/report-errors.js';
+import { raiseExecutorShare } from './pacemaker/cpu-share.js';
 import { overlongReason } from './pacemaker/exit-reason.js';
 import type { Program } from './program.js';
 
@@ -38,6 +39,7 @@ async function run(argv: readonly string[]): Promise<number> {
 }
 
 async function main(argv: readonly string[]): Promise<number> {
+  raiseExecutorShare();
   const code = await run(argv);
   const reason = overlongReason();
   if (loaded !== undefined || reason !== undefined) {

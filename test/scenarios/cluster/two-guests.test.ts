@@ -1,4 +1,5 @@
 // Two protected VMs in opposite directions on the same two hosts: each host runs one and keeps the other's replica.
+import { existsSync } from 'node:fs';
 import { beforeAll, expect, test } from 'vitest';
 import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
 import { createCommand, moveCommand } from '../../lab/kemari/resource.js';
@@ -29,6 +30,18 @@ async function opposite(left: string, right: string): Promise<void> {
   expect(await first.protected()).toBe(left);
   expect(await second.protected()).toBe(right);
 }
+
+test.runIf(existsSync('/proc/self/autogroup'))(
+  "concurrent actions raise the CPU share of Pacemaker's executor",
+  async () => {
+    const node = first.lab.node('n1');
+    // The monitors of the two VMs overlap with the long actions of this resource.
+    await node.run(['pcs', 'resource', 'create', 'slow', 'ocf:pacemaker:Dummy', 'op_sleep=12', 'clone']);
+    const command = ['sh', '-c', 'cat /proc/$(pidof -s pacemaker-execd)/autogroup'];
+    await expect.poll(() => node.run(command), { timeout: 60_000 }).toMatch(/nice -\d/);
+    await node.run(['pcs', 'resource', 'delete', 'slow'], { timeout_ms: 120_000 });
+  },
+);
 
 test('both guests survive a host failure and are protected again', async () => {
   const { lab } = first;

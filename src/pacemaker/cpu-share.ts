@@ -1,0 +1,24 @@
+// Without a CPU cgroup, Linux shares the CPUs equally between sessions (autogroups in sched(7)). Each supervisor and
+// each engine has its own session, but all actions share that of Pacemaker's executor. With many VMs on a saturated
+// node, the actions would time out, and Pacemaker would restart healthy guests.
+import { readFileSync, writeFileSync } from 'node:fs';
+
+/** One step of the nice value changes the weight by this factor. */
+const WEIGHT_PER_STEP = 1.25;
+const LOWEST_NICE = -20;
+
+/** Gives the executor's session the weight of one session for each running action. Never lowers it, and never throws. */
+export function raiseExecutorShare(proc = '/proc'): void {
+  const read = (path: string) => readFileSync(`${proc}/${path}`, 'utf8').trim();
+  const { ppid } = process;
+  try {
+    // A manual call runs in the administrator's session.
+    if (read(`${ppid}/comm`) !== 'pacemaker-execd') return;
+    const actions = read(`${ppid}/task/${ppid}/children`).split(' ').length;
+    const nice = Math.max(-Math.round(Math.log(actions) / Math.log(WEIGHT_PER_STEP)), LOWEST_NICE);
+    if (nice < Number(read('self/autogroup').split(' ').at(-1)))
+      writeFileSync(`${proc}/self/autogroup`, String(nice));
+  } catch {
+    // Best effort: the kernel may lack autogroups.
+  }
+}

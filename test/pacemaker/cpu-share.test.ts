@@ -1,0 +1,28 @@
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { expect, onTestFinished, test } from 'vitest';
+import { raiseExecutorShare } from '../../src/pacemaker/cpu-share.js';
+
+test.each([
+  { actions: 1, parent: 'pacemaker-execd', before: 0, after: 0 },
+  { actions: 2, parent: 'pacemaker-execd', before: 0, after: -3 },
+  { actions: 10, parent: 'pacemaker-execd', before: -3, after: -10 },
+  { actions: 200, parent: 'pacemaker-execd', before: 0, after: -20 },
+  { actions: 10, parent: 'pacemaker-execd', before: -15, after: -15 },
+  { actions: 10, parent: 'crm_resource', before: 0, after: 0 },
+])(
+  'with $actions actions under $parent, the nice value $before becomes $after',
+  ({ actions, parent, before, after }) => {
+    const root = mkdtempSync(`${tmpdir()}/kemari-cpu-share-`);
+    onTestFinished(() => {
+      rmSync(root, { recursive: true });
+    });
+    const task = `${root}/${process.ppid}/task/${process.ppid}`;
+    for (const folder of [task, `${root}/self`]) mkdirSync(folder, { recursive: true });
+    writeFileSync(`${task}/children`, '4711 '.repeat(actions));
+    writeFileSync(`${root}/${process.ppid}/comm`, `${parent}\n`);
+    writeFileSync(`${root}/self/autogroup`, `/autogroup-7 nice ${before}\n`);
+    raiseExecutorShare(root);
+    expect(Number(readFileSync(`${root}/self/autogroup`, 'utf8').split(' ').at(-1))).toBe(after);
+  },
+);
