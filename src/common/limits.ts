@@ -116,6 +116,8 @@ export const limits = {
   cluster_tool_ms: 2_000,
   /** The limit to which the timeout of a CIB or fencer query grows while the cluster is slow. */
   cluster_tool_max_ms: 30_000,
+  /** The same for a write of a node attribute. A lost request delays the attribute's next value for this long. */
+  attribute_write_max_ms: 8_000,
   /** One call that processes the whole CIB. */
   whole_cib_ms: 10_000,
   /** Interval for checking that the DC is unchanged while a query waits for it. */

@@ -1,4 +1,4 @@
-// Timeouts for the cluster queries on which a decision depends. A fixed timeout would block that decision for as long as
+// Timeouts for the cluster calls on which a decision depends. A fixed timeout would block that decision for as long as
 // the cluster is slow. A long one would delay a failover whenever a request is lost.
 import { monotonic } from '../common/clock.js';
 import { AgentError } from '../common/error.js';

@@ -168,13 +168,28 @@ export async function hasQuorum(): Promise<boolean> {
  * Sets a transient node attribute, which is deleted when the node leaves. `master-NAME` is the promotion score of
  * resource NAME in Pacemaker 1.0 to 3.x.
  */
-export async function setAttribute(name: string, node: string, value: string): Promise<void> {
-  await tool('attrd_updater', ['-n', name, '-N', node, '-U', value]);
+export async function setAttribute(
+  name: string,
+  node: string,
+  value: string,
+  timeout_ms?: number,
+): Promise<void> {
+  await tool('attrd_updater', ['-n', name, '-N', node, '-U', value], limits.cib_bytes, timeout_ms);
 }
 
 /** Sets an attribute with a delay, which keeps the CIB write out of a failover. */
-export async function setDampenedAttribute(name: string, node: string, value: string): Promise<void> {
-  await tool('attrd_updater', ['-n', name, '-N', node, '-B', value, '-d', '3s']);
+export async function setDampenedAttribute(
+  name: string,
+  node: string,
+  value: string,
+  timeout_ms?: number,
+): Promise<void> {
+  await tool(
+    'attrd_updater',
+    ['-n', name, '-N', node, '-B', value, '-d', '3s'],
+    limits.cib_bytes,
+    timeout_ms,
+  );
 }
 
 /** Sets a private attribute. It is not written to the CIB, so a change does not abort a transition. */
@@ -188,13 +203,13 @@ export async function setPrivateAttribute(
 }
 
 /** Also succeeds if the attribute does not exist. */
-export async function deleteAttribute(name: string, node: string): Promise<void> {
-  await tool('attrd_updater', ['-n', name, '-N', node, '-D']);
+export async function deleteAttribute(name: string, node: string, timeout_ms?: number): Promise<void> {
+  await tool('attrd_updater', ['-n', name, '-N', node, '-D'], limits.cib_bytes, timeout_ms);
 }
 
 /** attrd creates an unknown attribute to delete it. Without `-p`, it would then write all later values to the CIB. */
-export async function deletePrivateAttribute(name: string, node: string): Promise<void> {
-  await tool('attrd_updater', ['-p', '-n', name, '-N', node, '-D']);
+export async function deletePrivateAttribute(name: string, node: string, timeout_ms?: number): Promise<void> {
+  await tool('attrd_updater', ['-p', '-n', name, '-N', node, '-D'], limits.cib_bytes, timeout_ms);
 }
 
 /** @returns undefined when the node has no such attribute, or is not in the cluster now. */

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Logger } from 'pino';
 import { limits } from '../../common/limits.js';
 import { attributeName, NODE_ATTRIBUTES, type AttributeKey } from '../../common/node-attributes.js';
+import { GrowingTimeout } from '../../pacemaker/growing-timeout.js';
 import {
   deleteAttribute,
   deletePrivateAttribute,
@@ -19,6 +20,9 @@ const WRITERS = {
   dampened: { set: setDampenedAttribute, remove: deleteAttribute },
   private: { set: setPrivateAttribute, remove: deletePrivateAttribute },
 } as const;
+
+/** On a saturated node, a fixed timeout would kill every attempt, and the retries would keep the node saturated. */
+const WRITE_TIMEOUT = { min_ms: limits.cluster_tool_ms, max_ms: limits.attribute_write_max_ms };
 
 const RESTORED = (Object.keys(NODE_ATTRIBUTES) as AttributeKey[]).filter(
   (key) => NODE_ATTRIBUTES[key].is_restored,
@@ -85,10 +89,12 @@ export class OwnAttributes {
 
   #add(key: AttributeKey): AttributeReconciler {
     const { resource, node } = this.#launch;
+    const timeout = new GrowingTimeout();
     const reconciler = new AttributeReconciler(
       {
         read: async (max_age_ms) => (await this.#cluster.attribute(key, max_age_ms)).get(node),
-        write: (value) => this.#update(key, value, node),
+        write: (value) =>
+          timeout.run(WRITE_TIMEOUT, (timeout_ms) => this.#update(key, value, node, timeout_ms)),
       },
       (message) => {
         this.#log.warn({ attribute: attributeName(key, resource) }, message);
@@ -98,12 +104,12 @@ export class OwnAttributes {
     return reconciler;
   }
 
-  async #update(key: AttributeKey, value: string | null, node: string): Promise<void> {
+  async #update(key: AttributeKey, value: string | null, node: string, timeout_ms?: number): Promise<void> {
     const [name, { set, remove }] = [
       attributeName(key, this.#launch.resource),
       WRITERS[NODE_ATTRIBUTES[key].write],
     ];
-    await (value === null ? remove(name, node) : set(name, node, value));
+    await (value === null ? remove(name, node, timeout_ms) : set(name, node, value, timeout_ms));
     this.#cluster.forget(key);
   }
 }
