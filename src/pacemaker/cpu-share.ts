@@ -5,7 +5,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 
 /** One step of the nice value changes the weight by this factor. */
 const WEIGHT_PER_STEP = 1.25;
-const LOWEST_NICE = -20;
+/** About ten shares. More would take the CPUs from the supervisors and from a promotion's priority boost. */
+const LOWEST_NICE = -10;
 
 /** Gives the executor's session the weight of one session for each running action. Never lowers it, and never throws. */
 export function raiseExecutorShare(proc = '/proc'): void {

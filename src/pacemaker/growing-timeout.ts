@@ -19,7 +19,7 @@ export class GrowingTimeout {
     { min_ms, max_ms }: TimeoutRange,
     call: (timeout_ms: number) => Promise<Result>,
   ): Promise<Result> {
-    const timeout_ms = Math.max(Math.min(2 * this.#last_ms, max_ms), min_ms);
+    const timeout_ms = Math.max(Math.min(Math.ceil(2 * this.#last_ms), max_ms), min_ms);
     const began = monotonic();
     try {
       const result = await call(timeout_ms);

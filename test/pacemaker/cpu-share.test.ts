@@ -7,7 +7,7 @@ test.each([
   { actions: 1, parent: 'pacemaker-execd', before: 0, after: 0 },
   { actions: 2, parent: 'pacemaker-execd', before: 0, after: -3 },
   { actions: 10, parent: 'pacemaker-execd', before: -3, after: -10 },
-  { actions: 200, parent: 'pacemaker-execd', before: 0, after: -20 },
+  { actions: 200, parent: 'pacemaker-execd', before: 0, after: -10 },
   { actions: 10, parent: 'pacemaker-execd', before: -15, after: -15 },
   { actions: 10, parent: 'crm_resource', before: 0, after: 0 },
 ])(

@@ -1,6 +1,6 @@
 // Two protected VMs in opposite directions on the same two hosts: each host runs one and keeps the other's replica.
 import { existsSync } from 'node:fs';
-import { beforeAll, expect, test } from 'vitest';
+import { beforeAll, expect, onTestFinished, test } from 'vitest';
 import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
 import { createCommand, moveCommand } from '../../lab/kemari/resource.js';
 import { waitFor } from '../../lab/wait-for.js';
@@ -37,9 +37,11 @@ test.runIf(existsSync('/proc/self/autogroup'))(
     const node = first.lab.node('n1');
     // The monitors of the two VMs overlap with the long actions of this resource.
     await node.run(['pcs', 'resource', 'create', 'slow', 'ocf:pacemaker:Dummy', 'op_sleep=12', 'clone']);
+    onTestFinished(async () => {
+      await node.run(['pcs', 'resource', 'delete', 'slow'], { timeout_ms: 120_000 });
+    });
     const command = ['sh', '-c', 'cat /proc/$(pidof -s pacemaker-execd)/autogroup'];
     await expect.poll(() => node.run(command), { timeout: 60_000 }).toMatch(/nice -\d/);
-    await node.run(['pcs', 'resource', 'delete', 'slow'], { timeout_ms: 120_000 });
   },
 );
 
