@@ -36,7 +36,7 @@ export class Cluster {
     for (const name of ['setAttribute', 'setDampenedAttribute', 'setPrivateAttribute'] as const)
       vi.spyOn(tools, name).mockImplementation(write);
     for (const name of ['deleteAttribute', 'deletePrivateAttribute'] as const)
-      vi.spyOn(tools, name).mockImplementation(write);
+      vi.spyOn(tools, name).mockImplementation((name, node) => write(name, node));
     vi.spyOn(tools, 'queryAttributes').mockImplementation(tool(this.#read.bind(this)));
     vi.spyOn(tools, 'hasQuorum').mockImplementation(tool((me) => !this.#isLost(me)));
     vi.spyOn(dcQuery, 'clusterView').mockImplementation(tool(this.#view.bind(this)));
