@@ -41,6 +41,8 @@ const IDLE_TIMEOUT_MS = 240_000;
 const PENDING = ' rc-code="193"';
 
 export class Lab {
+  /** The time that crm_mon may take. It needs more for a large CIB. */
+  status_timeout_ms = 10_000;
   readonly settings: LabSettings;
   /** Names of all hosts, including the spare nodes: n1, n2, … */
   readonly machines: readonly string[];
@@ -110,7 +112,9 @@ export class Lab {
 
   /** The cluster as `node` sees it. */
   async status(node: string): Promise<ClusterStatus> {
-    const output = await this.node(node).run(['crm_mon', '--output-as=xml'], { timeout_ms: 10_000 });
+    const output = await this.node(node).run(['crm_mon', '--output-as=xml'], {
+      timeout_ms: this.status_timeout_ms,
+    });
     return readClusterStatus(parseXml(output));
   }
 

@@ -92,6 +92,7 @@ test('a dead service is detected, and its message reaches the CIB as ASCII', asy
 
 test('a CIB of 1 MB with U+FFFD blocks neither running unprotected nor a failover', async () => {
   const { lab } = guest;
+  lab.status_timeout_ms = WAIT.timeout_ms;
   const create = (scope: string, input: string) =>
     lab.node('n1').run(['cibadmin', '--create', '--scope', scope, '--xml-pipe'], { input });
   // Probes of all the clones would take minutes.
