@@ -70,10 +70,9 @@ async function promoteInstance(env: Environment, deadline: number): Promise<numb
   if (isRunByPacemaker(env)) recordPromoted(paths.run_dir, true);
   recordParameters(paths.run_dir, env);
   if (isReloadPending(paths.run_dir)) {
-    const { applyParameters } = await import('./reload-agent.js');
+    const { applyParameters, reloadDeadline } = await import('./reload-agent.js');
     // The guest is already running, so a failed reload must not fail the promotion. The reload stays pending.
-    const reload_deadline = monotonic() + Math.min((deadline - monotonic()) / 3, limits.reload_ms);
-    await applyParameters(paths, env, reload_deadline).catch(() => undefined);
+    await applyParameters(paths, env, reloadDeadline(deadline - monotonic())).catch(() => undefined);
   }
   if ((answer['promoted'] === 'cold' || wasBooted) && scripts !== '') {
     const { awaitBoot } = await import('./await-boot.js');

@@ -37,9 +37,7 @@ const FIXED_IN_OLDER_RELEASES = [
 export async function reloadAgent(env: Environment): Promise<number> {
   const { paths } = contextOf(env);
   const budget_ms = actionBudget(env);
-  // A timeout is a failure too, and a busy node needs seconds to start and end this process.
-  // Since release 0.3.0, the supervisor also applies the recorded values without a request.
-  const deadline = monotonic() + Math.min(budget_ms / 3, limits.reload_ms);
+  const deadline = reloadDeadline(budget_ms);
   try {
     await awaitDeferredStart(paths, deadline);
   } catch {
@@ -60,6 +58,14 @@ export async function reloadAgent(env: Environment): Promise<number> {
   forgetDegraded(paths.run_dir);
   if (isRunByPacemaker(env)) recordReload(paths.run_dir);
   return exitCode.ok;
+}
+
+/**
+ * When an action stops waiting for new values. A timeout is a failure, and a busy node needs seconds to start and end an action.
+ * Since release 0.3.0, the supervisor also applies the recorded values without a request.
+ */
+export function reloadDeadline(budget_ms: number): number {
+  return monotonic() + Math.min(budget_ms / 3, limits.reload_ms);
 }
 
 /** Waits until the supervisor has applied the recorded parameters. @throws AgentError if it does not answer */
