@@ -60,7 +60,8 @@ test('concurrent stops succeed and shut the guest down once', async () => {
   const host = await started(protectedPrimary);
   await host.awaitScore('10000');
   const { supervisor, engine, qemu } = await host.record();
-  expect(codes(await Promise.all(times(2, host, 'stop')))).toEqual([0, 0]);
+  for (const result of await Promise.all(times(2, host, 'stop')))
+    expect(result).toMatchObject({ code: 0, reason: undefined });
   for (const one of [supervisor, engine, qemu]) expect(one === undefined || !isAlive(one)).toBe(true);
   expect(existsSync(host.paths.run_dir)).toBe(false);
   expect((await host.journal()).filter((line) => line.includes('press-power-button'))).toHaveLength(1);

@@ -2,6 +2,7 @@ import { rm } from 'node:fs/promises';
 import { attributeName } from '../../common/node-attributes.js';
 import { bounded } from '../../common/bounded.js';
 import { monotonic } from '../../common/clock.js';
+import { systemCodeOf } from '../../common/error.js';
 import { wantsPreference, withdrawPreference } from '../../pacemaker/device-preference.js';
 import { deleteAttribute } from '../../pacemaker/tools.js';
 import { limits } from '../../common/limits.js';
@@ -56,7 +57,14 @@ export async function killAll(
     await bounded('removing the heuristic', withdrawPreference(paths.run_dir), limits.cluster_tool_ms).catch(
       () => undefined,
     );
-  await rm(paths.run_dir, { recursive: true, force: true });
+  try {
+    await rm(paths.run_dir, { recursive: true, force: true });
+  } catch (error) {
+    if (systemCodeOf(error) !== 'ENOTEMPTY' || monotonic() >= deadline) throw error;
+    // A concurrent action has added a file, and may have restarted the supervisor.
+    await killAll(paths, node, deadline);
+    return;
+  }
   if (node !== undefined) {
     // An unreachable attrd must not fail the stop. The score disappears when the node leaves.
     await deleteAttribute(attributeName('score', paths.resource), node).catch(() => undefined);

@@ -1,4 +1,5 @@
 // A process blocked in the kernel exits late after SIGKILL. Waiting for it avoids fencing the node.
+import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { execa } from 'execa';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -13,13 +14,18 @@ vi.mock('../../../src/common/limits.js', async (original) => {
   return { limits: { ...limits, kill_ms: 200 } };
 });
 
+vi.mock('node:fs/promises', async (original) => {
+  const real = await original<typeof import('node:fs/promises')>();
+  return { ...real, rm: vi.fn(real.rm) };
+});
+
 /** Records a process that receives no signals and exits after `seconds`. */
 async function held(
   seconds: number,
   promoted = false,
 ): Promise<{ paths: ResourcePaths; qemu: ProcessIdentity }> {
   const folder = await mkdtemp('/tmp/kemari-held-');
-  const child = execa('sleep', [String(seconds)]);
+  const child = execa('sleep', [String(seconds)], { reject: false });
   const ignored = vi.spyOn(process, 'kill').mockReturnValue(true);
   onTestFinished(async () => {
     ignored.mockRestore();
@@ -53,6 +59,28 @@ test('a stop on the primary gives up early, because a failover is waiting', asyn
   await expect(killAll(paths, undefined, monotonic() + 10_000)).rejects.toThrow(
     `processes ${qemu.pid} of vm1`,
   );
+});
+
+const notEmpty = Object.assign(new Error('directory not empty'), { code: 'ENOTEMPTY' });
+
+test('a stop kills a supervisor that starts while the run directory is being removed', async () => {
+  const { paths } = await held(1);
+  vi.restoreAllMocks();
+  let supervisor: Promise<unknown> | undefined;
+  vi.mocked(rm).mockImplementationOnce(() => {
+    supervisor = execa('bash', ['-c', 'read -t 20', 'supervise', paths.run_dir], { reject: false });
+    return Promise.reject(notEmpty);
+  });
+  await killAll(paths, undefined, monotonic() + 10_000);
+  expect(await supervisor).toMatchObject({ signal: 'SIGKILL' });
+  expect(existsSync(paths.run_dir)).toBe(false);
+});
+
+test('a stop does not repeat the removal after its deadline', async () => {
+  const { paths } = await held(1);
+  await writeProcessRecord(paths, { promoted: false });
+  vi.mocked(rm).mockRejectedValueOnce(notEmpty);
+  await expect(killAll(paths, undefined, monotonic())).rejects.toBe(notEmpty);
 });
 
 test('finds a storage daemon that outlived its engine, and ignores a reused pid', async () => {
