@@ -1,4 +1,5 @@
 // A process blocked in the kernel exits late after SIGKILL. Waiting for it avoids fencing the node.
+import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { execa } from 'execa';
@@ -67,9 +68,11 @@ test('a stop kills a supervisor that starts while the run directory is being rem
   const { paths } = await held(1);
   vi.restoreAllMocks();
   let supervisor: Promise<unknown> | undefined;
-  vi.mocked(rm).mockImplementationOnce(() => {
-    supervisor = execa('bash', ['-c', 'read -t 20', 'supervise', paths.run_dir], { reject: false });
-    return Promise.reject(notEmpty);
+  vi.mocked(rm).mockImplementationOnce(async () => {
+    const child = execa('bash', ['-c', 'echo; read -t 20', 'supervise', paths.run_dir], { reject: false });
+    supervisor = child;
+    await once(child.stdout, 'data');
+    throw notEmpty;
   });
   await killAll(paths, undefined, monotonic() + 10_000);
   expect(await supervisor).toMatchObject({ signal: 'SIGKILL' });
