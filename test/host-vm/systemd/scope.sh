@@ -10,8 +10,9 @@ scope=kemari-vm1.scope
 # shellcheck disable=SC2154  # the trap assigns the variable
 trap 'code=$?; ((code == 0)) || { journalctl -n 80; tail -n 20 /var/log/kemari/*.log; } >&2' EXIT
 
+# A recovery consists of a stop and a start, and Pacemaker allows 600 s for each.
 await() {
-	local deadline=$((SECONDS + 300))
+	local deadline=$((SECONDS + 1200))
 	until "$@" >/dev/null 2>&1; do
 		((SECONDS < deadline)) || {
 			echo "timed out waiting for: $*" >&2
