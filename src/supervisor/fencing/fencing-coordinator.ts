@@ -176,10 +176,13 @@ export class FencingCoordinator {
     return await this.#ensureConstraint(clearColdStart(evidence, this.#parts.launch.resource, generation));
   }
 
-  /** Why the cluster state forbids a cold boot on this node, if it does. Changes nothing. */
+  /**
+   * Why the cluster state forbids a cold boot on this node, if it does. Changes nothing.
+   * @throws AgentError if the engine has failed. A reason would end the delay after a failed boot.
+   */
   async whyNoColdStart(): Promise<string | undefined> {
     const snapshot = await queryCluster(this.#parts, 'others', { max_ms: limits.cluster_tool_max_ms });
-    const evidence = this.#evidence(await this.#state.engineStatus(), snapshot);
+    const evidence = this.#evidence(await this.#state.requireSession().status(), snapshot);
     const clearance = clearColdStart(evidence, this.#parts.launch.resource, evidence.durable.generation + 1);
     return 'reason' in clearance ? clearance.reason : undefined;
   }
