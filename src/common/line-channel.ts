@@ -11,6 +11,14 @@ interface Pending {
   readonly timer: NodeJS.Timeout;
 }
 
+/**
+ * Like setTimeout, but first handles the input that has arrived. Node.js runs expired timers before it polls its sockets,
+ * so a stall of this process would otherwise count against the server.
+ */
+function afterInput(expire: () => void, timeoutMs: number): NodeJS.Timeout {
+  return setTimeout(() => setImmediate(expire), timeoutMs);
+}
+
 /** Splits a stream into lines and limits the memory that an unterminated line can use. */
 export function lineSplitter(onLine: (line: string) => void, onTooLong: () => void): (chunk: Buffer) => void {
   let pieces: Buffer[] = [];
@@ -73,7 +81,8 @@ export class LineChannel {
   static open(path: string, peer: string, timeoutMs: number): Promise<LineChannel> {
     return new Promise((resolve, reject) => {
       const channel = new LineChannel(path, peer);
-      const timer = setTimeout(() => {
+      const timer = afterInput(() => {
+        if (!channel.#socket.connecting) return;
         channel.close();
         reject(new AgentError('timeout', `${peer} did not accept a connection within ${timeoutMs} ms`));
       }, timeoutMs);
@@ -96,7 +105,7 @@ export class LineChannel {
         return;
       }
       const id = this.#nextId++;
-      const timer = setTimeout(() => {
+      const timer = afterInput(() => {
         this.#pending.delete(id);
         reject(new AgentError('timeout', `${this.#peer} did not answer within ${timeoutMs} ms`));
       }, timeoutMs);

@@ -1,11 +1,15 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { limits } from '../../src/common/limits.js';
 import { LineChannel, lineSplitter } from '../../src/common/line-channel.js';
 
-async function peer(onData: (socket: Socket, text: string) => void): Promise<LineChannel> {
+async function peer(
+  onData: (socket: Socket, text: string) => void,
+  open = (path: string) => LineChannel.open(path, 'the peer', 5_000),
+): Promise<LineChannel> {
   const folder = await mkdtemp('/tmp/kemari-channel-');
   const path = join(folder, 'sock');
   const server = createServer((socket) => {
@@ -16,7 +20,7 @@ async function peer(onData: (socket: Socket, text: string) => void): Promise<Lin
     });
   });
   await new Promise<void>((resolve) => server.listen(path, resolve));
-  const channel = await LineChannel.open(path, 'the peer', 5_000);
+  const channel = await open(path);
   onTestFinished(async () => {
     channel.close();
     server.close();
@@ -39,6 +43,28 @@ test('fragmented and reordered replies are matched to their requests', async () 
   });
   const answers = await Promise.all([channel.request({}, 5_000), channel.request({}, 5_000)]);
   expect(answers.map((answer) => answer['ok'])).toEqual([{ n: 1 }, { n: 2 }]);
+});
+
+test('a stall of the client is no timeout of the server', async () => {
+  const stall = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60);
+  let server: Socket | undefined;
+  const channel = await peer(
+    (socket) => {
+      server = socket;
+      socket.write('{"v":1,"id":1,"ok":{}}\n');
+    },
+    (path) => {
+      const opened = LineChannel.open(path, 'the peer', 20);
+      stall();
+      return opened;
+    },
+  );
+  await channel.request({}, 5_000);
+  await setImmediate();
+  const reply = channel.request({}, 20);
+  server?.write('{"v":1,"id":2,"ok":{}}\n');
+  stall();
+  expect(await reply).toMatchObject({ id: 2 });
 });
 
 test('a closed connection fails all requests', async () => {
