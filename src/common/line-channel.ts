@@ -105,12 +105,12 @@ export class LineChannel {
         return;
       }
       const id = this.#nextId++;
+      this.#socket.write(`${JSON.stringify({ v: 1, id, ...body })}\n`);
       const timer = afterInput(() => {
         this.#pending.delete(id);
         reject(new AgentError('timeout', `${this.#peer} did not answer within ${timeoutMs} ms`));
       }, timeoutMs);
       this.#pending.set(id, { resolve, reject, timer });
-      this.#socket.write(`${JSON.stringify({ v: 1, id, ...body })}\n`);
     });
   }
 

@@ -45,7 +45,7 @@ test('fragmented and reordered replies are matched to their requests', async () 
   expect(answers.map((answer) => answer['ok'])).toEqual([{ n: 1 }, { n: 2 }]);
 });
 
-test('a stall of the client is no timeout of the server', async () => {
+test('a stalled client reads a waiting reply before it times out', async () => {
   const stall = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60);
   let server: Socket | undefined;
   const channel = await peer(

@@ -1,4 +1,4 @@
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
 import { execa } from 'execa';
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
@@ -53,7 +53,9 @@ async function run(script: string, name: string, env: Environment, boundMs: numb
     child,
     sleep(boundMs + limits.script_end_ms, undefined, { ref: false }),
   ]);
-  if (result?.exitCode === 0) return { outcome: 'passed' };
+  // After a stall of this process, the timer runs before Node.js has seen the script's exit.
+  if (!result) await setImmediate();
+  if (child.exitCode === 0) return { outcome: 'passed' };
   const text = output.replaceAll(/\s+/g, ' ').trim();
   const detail = text === '' ? '' : `: ${text}`;
   // timeout(1) dies from the same signal as the script. A signal before the deadline is not a timeout.

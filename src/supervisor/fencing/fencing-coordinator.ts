@@ -178,7 +178,7 @@ export class FencingCoordinator {
 
   /**
    * Why the cluster state forbids a cold boot on this node, if it does. Changes nothing.
-   * @throws AgentError if the engine has failed. A reason would end the delay after a failed boot.
+   * @throws AgentError if the engine has failed. The boot gate would take a returned reason for an obstacle.
    */
   async whyNoColdStart(): Promise<string | undefined> {
     const snapshot = await queryCluster(this.#parts, 'others', { max_ms: limits.cluster_tool_max_ms });

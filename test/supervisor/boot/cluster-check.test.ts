@@ -8,7 +8,7 @@ vi.mock('../../../src/supervisor/cluster/snapshot.js', async (original) => {
 });
 
 // An obstacle ends the delay after a failed boot, but an error does not.
-test('an engine that dies during the cluster query is no boot obstacle', async () => {
+test('an engine that dies during the cluster query is not a boot obstacle', async () => {
   const failure = new AgentError('not-running', 'the engine has exited');
   const parts = {
     launch: { resource: 'vm1', node: 'n1', peers: ['n2'] },
