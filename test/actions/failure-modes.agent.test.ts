@@ -8,6 +8,7 @@ import { describe, expect, inject, test } from 'vitest';
 import { isAlive } from '../../src/common/process-identity.js';
 import { eventually } from '../fixtures/eventually.js';
 import { Host, type Script } from '../fixtures/host.js';
+import { removeInUse } from '../fixtures/remove-in-use.js';
 import { send } from '../fixtures/send.js';
 import { testWith } from '../fixtures/prerequisites.js';
 
@@ -94,9 +95,9 @@ describe('stop with missing files', () => {
     ['config', (host) => rm(host.config)],
     ['key', (host) => rm(join(host.folder, 'sync.key'))],
     ['engine', (host) => rm(join(host.folder, 'lib', 'kemari-engine'))],
-    ['state folder', (host) => rm(join(host.folder, 'state'), { recursive: true })],
-    ['run folder', (host) => rm(host.paths.run_dir, { recursive: true })],
-    ['log folder', (host) => rm(host.paths.log_dir, { recursive: true })],
+    ['state folder', (host) => removeInUse(join(host.folder, 'state'))],
+    ['run folder', (host) => removeInUse(host.paths.run_dir)],
+    ['log folder', (host) => removeInUse(host.paths.log_dir)],
     [
       'process record',
       async (host) => {

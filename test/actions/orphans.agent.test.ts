@@ -1,8 +1,9 @@
-import { rm, writeFile } from 'node:fs/promises';
+import { writeFile } from 'node:fs/promises';
 import { expect, test } from 'vitest';
 import { isAlive } from '../../src/common/process-identity.js';
 import { eventually } from '../fixtures/eventually.js';
 import { Host } from '../fixtures/host.js';
+import { removeInUse } from '../fixtures/remove-in-use.js';
 import { send } from '../fixtures/send.js';
 
 const recurring = { OCF_RESKEY_CRM_meta_interval: '10000' };
@@ -22,7 +23,7 @@ test.each([
     async () => (await host.attribute('kemari-vm1-disk')) !== undefined,
   );
   const word = await host.attribute('kemari-vm1-disk');
-  await rm(host.paths.run_dir, { recursive: true });
+  await removeInUse(host.paths.run_dir);
   const vanished =
     /^vm1 is running, but its run directory is missing: stop the resource \(.*\/run\/vm1, PID \d/;
   const seen = expect.stringMatching(vanished) as unknown;

@@ -6,6 +6,7 @@ import { isAlive } from '../../src/common/process-identity.js';
 import { hangingFile } from '../fixtures/fifo.js';
 import { eventually } from '../fixtures/eventually.js';
 import { Host } from '../fixtures/host.js';
+import { removeInUse } from '../fixtures/remove-in-use.js';
 import { send } from '../fixtures/send.js';
 
 const inSync = { role: 'secondary', state: 'in-sync', generation: 2 };
@@ -31,8 +32,8 @@ test('stop needs no configuration, executables or directories', async () => {
   const { supervisor, engine, qemu } = await host.record();
   await rm(host.config);
   await rm(join(host.folder, 'lib', 'kemari-engine'));
-  await rm(join(host.folder, 'state'), { recursive: true });
-  await rm(host.paths.run_dir, { recursive: true });
+  await removeInUse(join(host.folder, 'state'));
+  await removeInUse(host.paths.run_dir);
   expect(await host.run('stop', { OCF_RESKEY_config: '' })).toMatchObject({ code: 0 });
   await eventually('all are gone', () => [supervisor, engine, qemu].every((one) => one && !isAlive(one)));
 });
