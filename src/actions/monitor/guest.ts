@@ -48,14 +48,15 @@ export async function checkGuestHealth(
   }
   if (scripts.length > 0 && canCheckGuest(before.flow)) {
     const began = monotonic();
-    const hadEnoughTime = context.deadline - began >= context.budget_ms / 2;
+    const isLate = context.deadline - began < context.budget_ms / 2;
+    const shareMs = context.budget_ms / scripts.length;
     const result = await runScripts('monitor_scripts', scripts, context.env, context.deadline);
     if (result.outcome === 'error') return inconclusive(healthy, result.message);
-    // A timeout is inconclusive if a slow host left the scripts too little time.
-    if (result.outcome === 'timeout' && !hadEnoughTime)
+    // A timeout is inconclusive if a slow host or an earlier script left too little time.
+    if (result.outcome === 'timeout' && (isLate || result.allowed_ms < shareMs / 2))
       return inconclusive(
         healthy,
-        `${result.message}; inconclusive, because host delays used over half of the monitor timeout`,
+        `${result.message}; inconclusive, because too little of the monitor timeout was left`,
       );
     if (result.outcome !== 'passed') {
       const after = await supervisorStatus(context.paths.supervisor_socket, limits.status_ms);

@@ -9,10 +9,11 @@ import { scriptName, type ScriptParameter } from '../../config/scripts.js';
 /** The result of the scripts. `error` means that a script could not run. The message includes the truncated output. */
 export type ScriptResult =
   | { readonly outcome: 'passed' }
-  | { readonly outcome: 'failed' | 'timeout' | 'error'; readonly message: string };
+  | { readonly outcome: 'failed' | 'error'; readonly message: string }
+  | { readonly outcome: 'timeout'; readonly message: string; readonly allowed_ms: number };
 
 /** Exit codes of timeout(1) and the shell for a program that is missing or cannot be executed. */
-const NOT_RUN: readonly (number | undefined)[] = [125, 126, 127];
+const NOT_RUN: readonly number[] = [125, 126, 127];
 
 /**
  * Runs the scripts in sequence until one fails, as ocf:heartbeat:VirtualDomain does. Each runs without a shell and with
@@ -58,6 +59,11 @@ async function run(script: string, name: string, env: Environment, boundMs: numb
   if (child.exitCode === 0) return { outcome: 'passed' };
   const text = output.replaceAll(/\s+/g, ' ').trim();
   const detail = text === '' ? '' : `: ${text}`;
+  // A negative code is the errno of a failed spawn.
+  if (child.exitCode !== null && child.exitCode > 0)
+    return NOT_RUN.includes(child.exitCode)
+      ? { outcome: 'error', message: `${name} cannot be run${detail}` }
+      : { outcome: 'failed', message: `${name} failed (exit ${child.exitCode})${detail}` };
   // timeout(1) dies from the same signal as the script. A signal before the deadline is not a timeout.
   if (result?.signal !== undefined && monotonic() - began < boundMs - limits.script_end_ms)
     return { outcome: 'error', message: `${name} was killed by ${result.signal}${detail}` };
@@ -65,10 +71,7 @@ async function run(script: string, name: string, env: Environment, boundMs: numb
     return {
       outcome: 'timeout',
       message: `${name} timed out after ${Math.round(seconds)} s${detail}`,
+      allowed_ms: boundMs,
     };
-  if (result.exitCode === undefined)
-    return { outcome: 'error', message: `timeout(1) cannot be run: ${messageOf(result.cause)}` };
-  if (NOT_RUN.includes(result.exitCode))
-    return { outcome: 'error', message: `${name} cannot be run${detail}` };
-  return { outcome: 'failed', message: `${name} failed (exit ${result.exitCode})${detail}` };
+  return { outcome: 'error', message: `timeout(1) cannot be run: ${messageOf(result.cause)}` };
 }

@@ -245,11 +245,24 @@ test('a script timeout is inconclusive if the host was slow', async () => {
   send('SIGCONT', supervisor);
   const monitored = await monitoring;
   expect(monitored).toMatchObject({ code: 191 });
-  expect(monitored.reason).toContain(
-    'inconclusive, because host delays used over half of the monitor timeout',
-  );
+  expect(monitored.reason).toContain('inconclusive, because too little of the monitor timeout was left');
   expect(await host.run('demote')).toMatchObject({ code: 0 });
   expect(await engineCommands(host)).toEqual(['demote']);
+});
+
+test('a script timeout is inconclusive if the monitor stalled during an earlier script', async () => {
+  const host = await started(protectedPrimary);
+  // The parent of a script is timeout(1), whose parent is the monitor.
+  const stall = 'monitor=$(ps -o ppid= -p $PPID); kill -STOP $monitor; (sleep 6; kill -CONT $monitor) &';
+  const scripts = [await script(host, 'stall', stall), await script(host, 'next', 'sleep 1')];
+  const env = { ...level20, OCF_RESKEY_monitor_scripts: scripts.join(' ') };
+  await eventually('output has flowed for 8 s', async () => flowingMs(await host.status()) > 8000);
+  // The first degraded result is not reported.
+  await host.run('monitor', { ...env, OCF_RESKEY_monitor_scripts: '/nowhere/script' });
+  const monitored = await host.run('monitor', { ...env, OCF_RESKEY_CRM_meta_timeout: '9000' });
+  expect(monitored).toMatchObject({ code: 191 });
+  expect(monitored.reason).toMatch(/next timed out after \d s; inconclusive/);
+  expect(await host.status()).toMatchObject({ sick: null });
 });
 
 test('script output is truncated', async () => {
