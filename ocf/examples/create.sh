@@ -20,6 +20,7 @@ pcs resource create vm1 ocf:kemari:vm \
   op monitor interval=10s timeout=20s role=Unpromoted \
   op monitor interval=5s timeout=20s role=Promoted on-fail=demote \
   op monitor interval=31s timeout=30s role=Promoted OCF_CHECK_LEVEL=20 \
+  op reload-agent timeout=120s \
   promotable promoted-max=1 interleave=true resource-stickiness=INFINITY notify=false priority=1
 
 # To check the VM and to switch it over:

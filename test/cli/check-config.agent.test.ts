@@ -107,7 +107,7 @@ test('an argument that bypasses output commit is always refused', async () => {
 test('the example script has the recommended operations', async () => {
   const script = await readFile(new URL('../../ocf/examples/create.sh', import.meta.url), 'utf8');
   const operations = advice
-    .filter(({ name }) => ['start', 'stop', 'promote', 'demote', 'monitor'].includes(name))
+    .filter(({ name }) => ['start', 'stop', 'promote', 'demote', 'monitor', 'reload-agent'].includes(name))
     .map(({ name, interval, timeout, role, depth, on_fail }) => {
       const options = Object.entries({ interval, timeout, role, OCF_CHECK_LEVEL: depth, 'on-fail': on_fail });
       return [
