@@ -65,13 +65,17 @@ test('only one of two concurrent promotions boots a new guest', async () => {
   // Pacemaker starts both, and promotes none.
   await runCommand(one, ['pcs', 'resource', 'meta', CLONE, 'target-role=Unpromoted']);
   for (const node of lab.nodes) await guest.state(node, ['empty']);
+  await lab.settled(WAIT.timeout_ms);
+  // Otherwise, Pacemaker stops an instance as soon as a monitor finds it promoted.
+  await runCommand(one, ['pcs', 'resource', 'meta', CLONE, 'is-managed=false']);
   const boots = await Promise.all(
     lab.nodes.map((node) => lab.exec(node, ['crm_resource', '--force-promote', '--resource', RESOURCE])),
   );
   expect(boots.filter(({ exit_code }) => exit_code === 0)).toHaveLength(1);
   const engines = await Promise.all([one, other].map((node) => guest.engine(node)));
   expect(engines.filter(({ role }) => role === 'primary')).toHaveLength(1);
-  await runCommand(one, ['pcs', 'resource', 'meta', CLONE, 'target-role=']);
+  await runCommand(one, ['pcs', 'resource', 'meta', CLONE, 'target-role=', 'is-managed=']);
+  await lab.settled(WAIT.timeout_ms);
   await waitFor(`${RESOURCE} to be protected`, () => guest.protected(), WAIT);
   await startTraffic(guest);
 });
