@@ -15,7 +15,7 @@ function filesIn(directory: string): string[] {
 }
 
 const manual = filesIn('docs').filter((path) => path.endsWith('.md'));
-const pages = ['README.md', 'CONTRIBUTING.md', ...manual];
+const pages = ['README.md', 'CONTRIBUTING.md', 'test/README.md', 'test/bench/README.md', ...manual];
 
 /** The text of a page without its code blocks. */
 const prose = (page: string) => read(page).replace(/```.*?```/gs, '');
@@ -75,7 +75,7 @@ test('messages in the troubleshooting tables exist in the source', () => {
 
 test('the pages and sections that messages cite exist', () => {
   const citations = sources.flatMap((source) => [
-    ...source.matchAll(/(?:"([^"\n]+)" in )?(docs\/[\w-]+\.md)/g),
+    ...source.matchAll(/(?:"([^"\n]+)" in )?(docs\/[\w/-]+\.md)/g),
   ]);
   const broken = citations.filter(
     ([, section, page = '']) =>

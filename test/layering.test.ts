@@ -3,7 +3,7 @@ import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 
-/** The other directories that each directory of src may import. See docs/architecture.md. */
+/** The other directories that each directory of src may import. See docs/internals/architecture.md. */
 const allowed: Readonly<Record<string, readonly string[]>> = {
   common: [],
   pacemaker: ['common'],

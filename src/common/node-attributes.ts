@@ -1,4 +1,4 @@
-// Every node attribute of a VM. The names and values are a stable interface: see docs/compatibility.md.
+// Every node attribute of a VM. The names and values are a stable interface: see docs/reference/compatibility.md.
 
 export interface NodeAttribute {
   /** RESOURCE stands for the resource name. */

@@ -1,4 +1,4 @@
-// Reason codes identify the problems that have their own remedy. They are a stable interface: see docs/compatibility.md.
+// Reason codes identify the problems that have their own remedy. They are a stable interface: see docs/reference/compatibility.md.
 import * as v from 'valibot';
 
 export const reasonCodes = [

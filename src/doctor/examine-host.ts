@@ -211,7 +211,7 @@ function examineDomain({ config_error, file_error, is_unbootable, reports_panic 
     return [
       bad(
         "the guest's next boot on this node would fail: on this QEMU, SeaBIOS cannot read its legacy virtio disk",
-        'select hardware version 2 on every node (see docs/domain-xml.md), then disable and enable the resource',
+        'select hardware version 2 on every node (see docs/reference/domain-xml.md), then disable and enable the resource',
       ),
     ];
   if (reports_panic) return [];
@@ -228,7 +228,7 @@ function examineCpu({ has_host_cpu }: HostVm): Result[] {
   return [
     note(
       'with host-passthrough, a kernel or microcode update that changes a CPU flag leaves the guest unprotected until a cold boot',
-      'select a named CPU model before the next cold boot (see "CPU features" in docs/domain-xml.md)',
+      'select a named CPU model before the next cold boot (see "CPU features" in docs/reference/domain-xml.md)',
     ),
   ];
 }

@@ -37,7 +37,7 @@ function parameter<T>(one: Parameter<T>): Parameter<T> {
   return one;
 }
 
-/** The OCF parameters. Validation, metadata, help, the man page and docs/parameters.md are generated from this table. */
+/** The OCF parameters. Validation, metadata, help, the man page and docs/reference/parameters.md are generated from this table. */
 export const parameters = {
   config: parameter({
     kind: optional(path('/etc/kemari/vm1.xml')),

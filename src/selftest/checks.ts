@@ -16,7 +16,7 @@ export const CHECKS = {
   },
   preload: {
     title: 'QEMU loads the preload library',
-    remedy: 'reinstall Kemari, and use a QEMU that meets the "Requirements" in docs/qemu.md',
+    remedy: 'reinstall Kemari, and use a QEMU that meets the "Requirements" in docs/internals/qemu.md',
   },
   tracker: { title: 'QEMU may open userfaultfds for dirty-page tracking', remedy: OTHER_TRACKER },
   privileges: {

@@ -1,4 +1,4 @@
-// Generates the tables of docs/domain-xml.md. To update them: npx vitest run test/domain/reference-page --update
+// Generates the tables of docs/reference/domain-xml.md. To update them: npx vitest run test/domain/reference-page --update
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
@@ -10,7 +10,7 @@ import type { RefusedRow, Row } from '../../src/domain/support/row.js';
 import { SUPPORTED } from '../../src/domain/support/supported.js';
 import { pathsOf } from '../../src/domain/support/table.js';
 
-const PAGE = fileURLToPath(new URL('../../docs/domain-xml.md', import.meta.url));
+const PAGE = fileURLToPath(new URL('../../docs/reference/domain-xml.md', import.meta.url));
 const MARKER =
   '<!-- test/domain/reference-page.test.ts generates the rest of this page from src/domain/support. -->';
 
@@ -59,7 +59,7 @@ function tables(): string {
   ].join('');
 }
 
-test('docs/domain-xml.md matches the support table', async () => {
+test('docs/reference/domain-xml.md matches the support table', async () => {
   const [introduction = ''] = (await readFile(PAGE, 'utf8')).split(MARKER);
   await expect(`${introduction}${MARKER}\n${tables()}`).toMatchFileSnapshot(PAGE);
 });

@@ -71,7 +71,7 @@ test('the rules and the dashboard use existing metrics, and the manual lists all
   const exported = names(await metricsOf(reply.engine, { witness }));
   for (const file of ['alerts.yml', 'dashboard.json'])
     expect(exported).toEqual(expect.arrayContaining(names(read(`packaging/monitoring/${file}`))));
-  expect(names(read('docs/metrics.md'))).toEqual(exported);
+  expect(names(read('docs/reference/metrics.md'))).toEqual(exported);
 });
 
 test.each([

@@ -1,4 +1,4 @@
-// Generates docs/parameters.md from the parameter table and checks that the file is current.
+// Generates docs/reference/parameters.md from the parameter table and checks that the file is current.
 import { expect, test } from 'vitest';
 import { parameterList } from '../../src/pacemaker/parameters.js';
 
@@ -7,7 +7,7 @@ const HEADER = `# Resource parameters
 <!-- Generated from src/pacemaker/parameters.ts. To update: npx vitest run test/pacemaker/parameter-reference.test.ts --update -->
 
 All parameters of \`ocf:kemari:vm\` are optional. Change one with \`pcs resource update vm1 NAME=VALUE\`.
-No change reboots the guest. A change applies to the running VM at once, unless this page says that it applies at the next cold boot. See [Changing parameters](changes.md#parameters).
+No change reboots the guest. A change applies to the running VM at once, unless this page says that it applies at the next cold boot. See [Changing parameters](../changes.md#parameters).
 
 - Keywords and units are case-insensitive. Surrounding spaces are ignored. An empty value selects the default.
 - A time takes the unit \`us\`, \`ms\`, \`s\`, \`min\` or \`h\`, as in \`1.5s\`. A number without a unit is in seconds.
@@ -31,8 +31,8 @@ function section([
   return `## ${name}\n\n${facts.join(' ')}\n\n${description}\n`;
 }
 
-test('docs/parameters.md matches the parameter table', async () => {
+test('docs/reference/parameters.md matches the parameter table', async () => {
   await expect([HEADER, ...parameterList.map(section)].join('\n')).toMatchFileSnapshot(
-    '../../docs/parameters.md',
+    '../../docs/reference/parameters.md',
   );
 });

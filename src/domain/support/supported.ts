@@ -8,7 +8,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
   {
     xml: '`<domain type>`',
     details:
-      '`kvm` uses KVM where it works, and emulation elsewhere. `qemu` always uses emulation. `xen` runs an HVM guest on Xen, with [fewer settings](xen.md#domain-xml).',
+      '`kvm` uses KVM where it works, and emulation elsewhere. `qemu` always uses emulation. `xen` runs an HVM guest on Xen, with [fewer settings](../xen.md#domain-xml).',
   },
   {
     xml: '`<name>`, `<uuid>`',
@@ -17,7 +17,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
   {
     xml: '`<memory>`',
     details:
-      '16 MiB to 1 TiB, rounded up to whole MiB. For `dumpCore`, see [Host tuning](sizing.md#host-tuning).',
+      '16 MiB to 1 TiB, rounded up to whole MiB. For `dumpCore`, see [Host tuning](../sizing.md#host-tuning).',
   },
   {
     xml: '`<vcpu>`',
@@ -26,7 +26,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
   {
     xml: '`<cputune>`, `<vcpu cpuset>`, `<numatune><memory>`, `<memoryBacking><locked>`',
     details:
-      '`vcpupin`, `emulatorpin`, `vcpusched`, `emulatorsched` and `shares`. See [Host tuning](sizing.md#host-tuning).',
+      '`vcpupin`, `emulatorpin`, `vcpusched`, `emulatorsched` and `shares`. See [Host tuning](../sizing.md#host-tuning).',
   },
   {
     xml: '`<cpu>`',
@@ -91,7 +91,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
   {
     xml: '`<disk>`',
     details:
-      'Up to 16 raw or qcow2 disks on virtio, virtio-scsi, SATA or IDE, or read-only on USB. The source is a file, a block device, an NBD export, or an [RBD image or iSCSI unit](storage.md#iscsi-and-ceph-rbd) with `<auth>`. [LUKS](storage.md#encrypted-disks) `<encryption>`. `<readonly>`, `<serial>`, `<wwn>`, `<vendor>`, `<product>` and `<blockio>`. [`discard`](storage.md#discards). `error_policy` and `rerror_policy`; see [Storage failures](storage.md#storage-failures).',
+      'Up to 16 raw or qcow2 disks on virtio, virtio-scsi, SATA or IDE, or read-only on USB. The source is a file, a block device, an NBD export, or an [RBD image or iSCSI unit](../storage.md#iscsi-and-ceph-rbd) with `<auth>`. [LUKS](../storage.md#encrypted-disks) `<encryption>`. `<readonly>`, `<serial>`, `<wwn>`, `<vendor>`, `<product>` and `<blockio>`. [`discard`](../storage.md#discards). `error_policy` and `rerror_policy`; see [Storage failures](../storage.md#storage-failures).',
   },
   {
     xml: "`<disk device='cdrom'>`",
@@ -100,7 +100,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
   },
   {
     xml: '`<interface>`',
-    details: `1 to 8 interfaces on Linux bridges, Open vSwitch bridges or macvtap devices. Models: ${list(NIC_MODELS)}, and QEMU's names for them, such as \`virtio-net\`. [VLANs, isolation, filters, rate limits and offloads](networking.md#guest-interfaces). \`<mtu>\` and \`<acpi index>\`. \`<target dev>\` names the TAP device.`,
+    details: `1 to 8 interfaces on Linux bridges, Open vSwitch bridges or macvtap devices. Models: ${list(NIC_MODELS)}, and QEMU's names for them, such as \`virtio-net\`. [VLANs, isolation, filters, rate limits and offloads](../networking.md#guest-interfaces). \`<mtu>\` and \`<acpi index>\`. \`<target dev>\` names the TAP device.`,
   },
   {
     xml: '`<controller>`, `<address>`',
@@ -133,7 +133,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
     xml: '`<tpm>`',
     paths: 'devices/tpm/backend/{@persistent_state,@debug}',
     details:
-      "`tpm-crb` or `tpm-tis`, with the `emulator` back end and version 2.0. `<source type='dir'>` moves its state. The state is replicated, and counts as one disk. See [TPM](tpm.md).",
+      "`tpm-crb` or `tpm-tis`, with the `emulator` back end and version 2.0. `<source type='dir'>` moves its state. The state is replicated, and counts as one disk. See [TPM](../tpm.md).",
   },
   { xml: '`<watchdog>`', details: `\`i6300esb\`, or \`itco\` on q35. Actions: ${list(WATCHDOG_ACTIONS)}.` },
   { xml: '`<panic>`', details: '`isa`, `pvpanic` or `hyperv`.' },

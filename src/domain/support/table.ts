@@ -1,4 +1,4 @@
-// The support table. It classifies the XML, holds the text of notices and refusals, and generates docs/domain-xml.md.
+// The support table. It classifies the XML, holds the text of notices and refusals, and generates docs/reference/domain-xml.md.
 import { ADAPTED, type AdaptedFeature } from './adapted.js';
 import { REFUSED, type RefusedFeature } from './refused.js';
 import type { RefusedRow, Row } from './row.js';
