@@ -1,5 +1,5 @@
 import { reportErrors } from './cli/report-errors.js';
-import { raiseExecutorShare } from './pacemaker/cpu-share.js';
+import { raiseExecutorShare } from './pacemaker/workarounds/cpu-share.js';
 import { overlongReason } from './pacemaker/exit-reason.js';
 import type { Program } from './program.js';
 

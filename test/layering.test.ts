@@ -198,3 +198,12 @@ test('only the listed modules spawn processes', async () => {
     'supervisor/syslog.ts',
   ]);
 });
+
+test('each workaround for Pacemaker names the versions that need it', async () => {
+  const workarounds = (await files()).filter((file) => dirname(file) === 'pacemaker/workarounds');
+  expect(workarounds).not.toEqual([]);
+  for (const file of workarounds) {
+    const [header] = (await readFile(join(source, file), 'utf8')).split('\nimport ');
+    expect(header, file).toMatch(/^\/\/ Pacemaker versions: /m);
+  }
+});

@@ -1,7 +1,7 @@
 import { monotonic } from '../common/clock.js';
 import { actionBudget } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
-import { recordPromoted } from '../pacemaker/stale-monitor.js';
+import { recordPromoted } from '../pacemaker/workarounds/stale-monitor.js';
 import { limits } from '../common/limits.js';
 import { AgentError, toAgentError } from '../common/error.js';
 import { awaitExit } from '../common/process-identity.js';
@@ -14,7 +14,7 @@ import { restoreSettings } from './complete-settings.js';
 import { contextOf, wasStarted } from './context.js';
 import { isForced } from './force-stop.js';
 import { withShutdownMode } from './shutdown-mode.js';
-import { readStartFailure } from './start-failure.js';
+import { readStartFailure } from '../pacemaker/workarounds/start-failure.js';
 import { withoutRejected } from './without-rejected.js';
 
 /** Also succeeds if the guest is dead, so that Pacemaker can promote the peer immediately. */

@@ -9,7 +9,7 @@ import { inspectConfig } from '../config/read-config.js';
 import { checkRequirements } from '../config/requirements.js';
 import { requireVm } from '../domain/read-domain.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
-import { recordInitialParameters, writeParameters } from '../pacemaker/parameter-record.js';
+import { recordInitialParameters, writeParameters } from '../pacemaker/workarounds/parameter-record.js';
 import { valuesOf, withTexts } from '../pacemaker/parameter-texts.js';
 import { writeExitReason } from '../pacemaker/exit-reason.js';
 import { bounded } from '../common/bounded.js';

@@ -2,9 +2,13 @@ import { existsSync } from 'node:fs';
 import { monotonic } from '../common/clock.js';
 import { actionBudget, isRunByPacemaker } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
-import { initialParameters, isReloadPending, recordParameters } from '../pacemaker/parameter-record.js';
+import {
+  initialParameters,
+  isReloadPending,
+  recordParameters,
+} from '../pacemaker/workarounds/parameter-record.js';
 import { toAgentError } from '../common/error.js';
-import { recordPromoted } from '../pacemaker/stale-monitor.js';
+import { recordPromoted } from '../pacemaker/workarounds/stale-monitor.js';
 import { limits } from '../common/limits.js';
 import type { Environment } from '../common/paths.js';
 import { askSupervisor } from '../supervisor/client/client.js';

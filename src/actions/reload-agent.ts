@@ -1,13 +1,17 @@
 import { monotonic } from '../common/clock.js';
 import { tuningOf } from '../config/engine-spec.js';
 import { actionBudget, isRunByPacemaker } from '../pacemaker/environment.js';
-import { forgetDegraded } from '../pacemaker/degraded-monitors.js';
+import { forgetDegraded } from '../pacemaker/workarounds/degraded-monitors.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
-import { clearPendingReload, initialParameters, writeParameters } from '../pacemaker/parameter-record.js';
+import {
+  clearPendingReload,
+  initialParameters,
+  writeParameters,
+} from '../pacemaker/workarounds/parameter-record.js';
 import { differingNames, textsOf } from '../pacemaker/parameter-texts.js';
 import { writeExitReason } from '../pacemaker/exit-reason.js';
 import { readParameters } from '../pacemaker/parameters.js';
-import { recordReload } from '../pacemaker/stale-monitor.js';
+import { recordReload } from '../pacemaker/workarounds/stale-monitor.js';
 import { bounded } from '../common/bounded.js';
 import { elide, messageOf, toAgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';

@@ -8,7 +8,7 @@ import { writeAll } from '../common/write-all.js';
 import { readVm } from '../config/read-config.js';
 import { checkRequirements } from '../config/requirements.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
-import { initialParameters } from '../pacemaker/parameter-record.js';
+import { initialParameters } from '../pacemaker/workarounds/parameter-record.js';
 import { coldBootNames, differingNames, textsOf } from '../pacemaker/parameter-texts.js';
 import { readParameters } from '../pacemaker/parameters.js';
 import { withoutReplacedMedia } from '../state/changed-media.js';

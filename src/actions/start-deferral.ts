@@ -6,7 +6,7 @@ import { attributeName } from '../common/node-attributes.js';
 import type { Environment, ResourcePaths } from '../common/paths.js';
 import type { Element } from '../common/xml.js';
 import { isRunByPacemaker, metaAttribute } from '../pacemaker/environment.js';
-import { nodeAwaitingPromotion } from '../pacemaker/pending-failover.js';
+import { nodeAwaitingPromotion } from '../pacemaker/workarounds/pending-failover.js';
 import { queryAttributes } from '../pacemaker/tools.js';
 import { spawnBackground } from './background-process.js';
 

@@ -11,7 +11,7 @@ import { cibIfAvailable, requireClusterNode } from './cluster-checks.js';
 import { contextOf, wasStarted } from './context.js';
 import { settleDeferredStart } from './deferred-start.js';
 import { awaitPromotion, deferStart } from './start-deferral.js';
-import { clearStartFailure, recordStartFailure } from './start-failure.js';
+import { clearStartFailure, recordStartFailure } from '../pacemaker/workarounds/start-failure.js';
 import { awaitPublisher } from './offline/background-publisher.js';
 
 /** Starts supervisor and engine, as a secondary with an empty replica. Never waits for a sync. */

@@ -3,7 +3,7 @@ import { monotonic } from '../common/clock.js';
 import { messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { EngineEvent, EngineStatus } from '../engine/messages.js';
-import { deleteRecoveredEntries } from '../pacemaker/degraded-entries.js';
+import { deleteRecoveredEntries } from '../pacemaker/workarounds/degraded-entries.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { readSpec } from '../state/launch.js';
 import type { SupervisorRequest } from './client/protocol.js';

@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { expect, test } from 'vitest';
 import { isAlive } from '../../src/common/process-identity.js';
 import { eventually } from '../fixtures/eventually.js';
-import { recordedParameters } from '../../src/pacemaker/parameter-record.js';
+import { recordedParameters } from '../../src/pacemaker/workarounds/parameter-record.js';
 import { Host, type ActionResult } from '../fixtures/host.js';
 import { send } from '../fixtures/send.js';
 

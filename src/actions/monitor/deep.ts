@@ -2,7 +2,7 @@ import { monotonic } from '../../common/clock.js';
 import { toAgentError } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { Environment, ResourcePaths } from '../../common/paths.js';
-import { hasFasterDegraded } from '../../pacemaker/degraded-monitors.js';
+import { hasFasterDegraded } from '../../pacemaker/workarounds/degraded-monitors.js';
 import { actionBudget, checkLevel, intervalOf, isRecurring } from '../../pacemaker/environment.js';
 import { exitCode } from '../../pacemaker/exit-codes.js';
 import { supervisorStatus } from '../../supervisor/client/client.js';

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { forgetDegraded, isFirstDegraded } from '../../pacemaker/degraded-monitors.js';
+import { forgetDegraded, isFirstDegraded } from '../../pacemaker/workarounds/degraded-monitors.js';
 import {
   actionBudget,
   checkLevel,
@@ -8,9 +8,9 @@ import {
   isRecurring,
 } from '../../pacemaker/environment.js';
 import { exitCode } from '../../pacemaker/exit-codes.js';
-import { recordParameters } from '../../pacemaker/parameter-record.js';
+import { recordParameters } from '../../pacemaker/workarounds/parameter-record.js';
 import { writeExitReason } from '../../pacemaker/exit-reason.js';
-import { isDemoteOmitted, isStaleMonitor } from '../../pacemaker/stale-monitor.js';
+import { isDemoteOmitted, isStaleMonitor } from '../../pacemaker/workarounds/stale-monitor.js';
 import { toAgentError, type AgentError } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { Environment, ResourcePaths } from '../../common/paths.js';

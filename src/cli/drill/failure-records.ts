@@ -1,5 +1,5 @@
 // Removes what a drill has added to Pacemaker's failure records, and keeps all other records.
-// The survivor's degraded monitor result belongs to its supervisor; see pacemaker/degraded-entries.ts.
+// The survivor's degraded monitor result belongs to its supervisor; see pacemaker/workarounds/degraded-entries.ts.
 import { attributeName } from '../../common/node-attributes.js';
 import { limits } from '../../common/limits.js';
 import { descendants, type Element } from '../../common/xml.js';

@@ -5,7 +5,7 @@ import type { Environment, ResourcePaths } from '../../common/paths.js';
 import { writeAll } from '../../common/write-all.js';
 import { EngineRefusal, withEngine, type EngineClient } from '../../engine/client.js';
 import type { ShutdownMode } from '../../engine/power-off.js';
-import { recordedParameters } from '../../pacemaker/parameter-record.js';
+import { recordedParameters } from '../../pacemaker/workarounds/parameter-record.js';
 import { parameters } from '../../pacemaker/parameters.js';
 import { engineTooOld, requireLocalGuest } from './local-guest.js';
 

@@ -4,7 +4,7 @@ import { SerialQueue } from '../../common/serial-queue.js';
 import { shutdownMode } from '../../actions/shutdown-mode.js';
 import { EngineRefusal, withEngine, type EngineClient } from '../../engine/client.js';
 import { queryInstalledQemu, type InstalledQemu } from '../../host/qemu.js';
-import { recordedParameters } from '../../pacemaker/parameter-record.js';
+import { recordedParameters } from '../../pacemaker/workarounds/parameter-record.js';
 import { nodeName } from '../../pacemaker/tools.js';
 import type { Domain } from '../domain.js';
 import { LibvirtError, notSupported } from '../error.js';

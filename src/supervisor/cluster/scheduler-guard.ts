@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
-import { mendProbeRecord } from '../../pacemaker/probe-record.js';
+import { mendProbeRecord } from '../../pacemaker/workarounds/probe-record.js';
 import type { SupervisorParts } from './parts.js';
 
 /** Call this before a probe is told that the instance runs. Waits a limited time and never throws. */

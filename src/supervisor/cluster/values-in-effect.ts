@@ -1,5 +1,5 @@
 import type { ResourcePaths } from '../../common/paths.js';
-import { initialParameters } from '../../pacemaker/parameter-record.js';
+import { initialParameters } from '../../pacemaker/workarounds/parameter-record.js';
 import { pickTexts, textsOf, valuesOf } from '../../pacemaker/parameter-texts.js';
 import type { ParameterName, ParameterValues } from '../../pacemaker/parameters.js';
 import { readSettingsRecord } from '../../state/settings-record.js';

@@ -3,7 +3,7 @@ import { monotonic } from '../../common/clock.js';
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { EngineStatus } from '../../engine/messages.js';
-import { forgetDegraded } from '../../pacemaker/degraded-monitors.js';
+import { forgetDegraded } from '../../pacemaker/workarounds/degraded-monitors.js';
 import { parseNodeState } from '../../state/attribute.js';
 import { chooseSwapGeneration } from './swap-generation.js';
 import { awaitTarget } from './await-target.js';

@@ -4,7 +4,7 @@ import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { EngineRefusal } from '../../engine/client.js';
 import type { EngineStatus } from '../../engine/messages.js';
-import { forgetDegraded } from '../../pacemaker/degraded-monitors.js';
+import { forgetDegraded } from '../../pacemaker/workarounds/degraded-monitors.js';
 import { lastFencings } from '../../pacemaker/fencing-history.js';
 import { cibConfiguration, fencingHistory } from '../../pacemaker/tools.js';
 import { currentStores } from '../../fencing/promotion/device-stores.js';

@@ -6,7 +6,7 @@ import type { LogLevel } from '../../common/log-level.js';
 import { SerialQueue } from '../../common/serial-queue.js';
 import type { Tuning } from '../../common/tuning.js';
 import { bootProblem } from '../../config/boot-problem.js';
-import { initialParameters, recordedParameters } from '../../pacemaker/parameter-record.js';
+import { initialParameters, recordedParameters } from '../../pacemaker/workarounds/parameter-record.js';
 import {
   coldBootNames,
   pickTexts,

@@ -7,7 +7,7 @@ import { pathsOf } from '../../../src/common/paths.js';
 import { parseXml } from '../../../src/common/xml.js';
 import type { ClusterStatus } from '../../../src/pacemaker/cluster-status.js';
 import { hazardsOf } from '../../../src/pacemaker/hazards.js';
-import { recordInitialParameters } from '../../../src/pacemaker/parameter-record.js';
+import { recordInitialParameters } from '../../../src/pacemaker/workarounds/parameter-record.js';
 import { readResourceSettings } from '../../../src/pacemaker/resource-settings.js';
 import { clusterStatus } from '../../../src/pacemaker/tools.js';
 import { ClusterReader } from '../../../src/supervisor/cluster/cluster-reader.js';

@@ -1,12 +1,14 @@
 // Pacemaker stores a degraded monitor result as the resource's last failure, and crm_mon lists it until a cleanup.
 // `crm_resource --cleanup` would also reset the fail count and erase the operation history, which is fencing evidence.
 // Only the one record is therefore deleted. The scheduler treats it as a success, so its removal causes no action.
-import { descendants } from '../common/xml.js';
-import { parseCib } from './cib.js';
-import { keepsHistoryEdits } from './dc-version.js';
-import { exitCode } from './exit-codes.js';
-import { IDLE, controllerState } from './report-failure.js';
-import { tool } from './tools.js';
+//
+// Pacemaker versions: all keep the entry, but only those before 2.1.7 allow its deletion.
+import { descendants } from '../../common/xml.js';
+import { parseCib } from '../cib.js';
+import { keepsHistoryEdits } from '../dc-version.js';
+import { exitCode } from '../exit-codes.js';
+import { IDLE, controllerState } from '../report-failure.js';
+import { tool } from '../tools.js';
 
 /**
  * Deletes the degraded entries of a resource on all nodes, unless the cluster is busy or would restore them.

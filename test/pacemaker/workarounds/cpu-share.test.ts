@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { expect, onTestFinished, test } from 'vitest';
-import { raiseExecutorShare } from '../../src/pacemaker/cpu-share.js';
+import { raiseExecutorShare } from '../../../src/pacemaker/workarounds/cpu-share.js';
 
 test.each([
   { actions: 1, parent: 'pacemaker-execd', before: 0, after: 0 },

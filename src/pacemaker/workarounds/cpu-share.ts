@@ -1,6 +1,8 @@
 // Without a CPU cgroup, Linux shares the CPUs equally between sessions (autogroups in sched(7)). Each supervisor and
 // each engine has its own session, but all actions share that of Pacemaker's executor. With many VMs on a saturated
 // node, the actions would time out, and Pacemaker would restart healthy guests.
+//
+// Pacemaker versions: all. Observed with 2.1.5; no later release is known to differ.
 import { readFileSync, writeFileSync } from 'node:fs';
 
 /** One step of the nice value changes the weight by this factor. */

@@ -1,11 +1,13 @@
 // Keeps the reason for a failed start until the stop that follows it.
 //
-// Pacemaker 2.1.5 keeps the results of cancelled monitors. On a node that has ever been the primary, it therefore demotes an
+// Pacemaker keeps the results of cancelled monitors. On a node that has ever been the primary, it therefore demotes an
 // instance whose start has failed. The failure of that demote replaces the start's in the CIB, so it must repeat the reason.
 // Nothing here throws, because the record must not change the result of an action.
+//
+// Pacemaker versions: all. Observed with 2.1.5; no later release is known to differ.
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import type { ResourcePaths } from '../common/paths.js';
+import type { ResourcePaths } from '../../common/paths.js';
 
 export async function recordStartFailure({ start_failure }: ResourcePaths, reason: string): Promise<void> {
   await mkdir(dirname(start_failure), { recursive: true, mode: 0o755 })

@@ -1,7 +1,11 @@
-import { limits } from '../common/limits.js';
-import { descendants, type Element } from '../common/xml.js';
-import { parseCib } from './cib.js';
-import { tool } from './tools.js';
+// Pacemaker can stop a primary without a demote, for example after a reload, which it records as a start. The stop
+// action then asks the scheduler whether the other instance stays. See `actions/omitted-demote.ts`.
+//
+// Pacemaker versions: all. Observed with 2.1.5; no later release is known to differ.
+import { limits } from '../../common/limits.js';
+import { descendants, type Element } from '../../common/xml.js';
+import { parseCib } from '../cib.js';
+import { tool } from '../tools.js';
 
 /** Whether the scheduler leaves the instance on `node` running. @throws AgentError if the cluster does not answer */
 export async function keepsInstance(resource: string, node: string, timeout_ms: number): Promise<boolean> {

@@ -10,15 +10,16 @@
 // 2. The controller rewrites the history from its memory when a node joins, which drops the digest again. The supervisor
 //    therefore makes Pacemaker reload the instance once. The scheduler ignores all records that precede a reload.
 //
-// Pacemaker 2.1.7 and later undo these edits, so the supervisor makes none there.
-import { descendants, type Element } from '../common/xml.js';
-import { limits } from '../common/limits.js';
-import { parseCib } from './cib.js';
-import { keepsHistoryEdits } from './dc-version.js';
-import { exitCode } from './exit-codes.js';
-import type { CibUpdate } from './production-settings.js';
-import { idOf } from './resources.js';
-import { tool } from './tools.js';
+// Pacemaker versions: before 2.1.7. Later versions restart the instance too, but they undo these edits, so the
+// supervisor makes none there.
+import { descendants, type Element } from '../../common/xml.js';
+import { limits } from '../../common/limits.js';
+import { parseCib } from '../cib.js';
+import { keepsHistoryEdits } from '../dc-version.js';
+import { exitCode } from '../exit-codes.js';
+import type { CibUpdate } from '../production-settings.js';
+import { idOf } from '../resources.js';
+import { tool } from '../tools.js';
 
 const PENDING = '-1';
 const RESTART_DIGEST = 'op-restart-digest';

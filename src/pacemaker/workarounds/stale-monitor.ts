@@ -3,9 +3,11 @@
 // A result of 0 leaves the recorded promotion in force, and the next transition replaces the monitor.
 // Pacemaker also starts that monitor if it gives the role to another node during a reload, because it records a reload as a start.
 // No demote follows then, so the monitor must switch the guest over.
+//
+// Pacemaker versions: all. Observed with 2.1.5; no later release is known to differ.
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
-import type { Environment } from '../common/paths.js';
-import { metaAttribute } from './environment.js';
+import type { Environment } from '../../common/paths.js';
+import { metaAttribute } from '../environment.js';
 
 const markerOf = (run_dir: string): string => `${run_dir}/promoted-by-pacemaker`;
 const reloadMarkerOf = (run_dir: string): string => `${run_dir}/reloaded-since-promote`;

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { parseCib } from '../../src/pacemaker/cib.js';
-import { formatConstraint } from '../../src/pacemaker/fencing-constraint.js';
-import { nodeAwaitingPromotion } from '../../src/pacemaker/pending-failover.js';
-import { failoverCib, type FailoverOptions } from '../fixtures/failover-cib.js';
+import { parseCib } from '../../../src/pacemaker/cib.js';
+import { formatConstraint } from '../../../src/pacemaker/fencing-constraint.js';
+import { nodeAwaitingPromotion } from '../../../src/pacemaker/workarounds/pending-failover.js';
+import { failoverCib, type FailoverOptions } from '../../fixtures/failover-cib.js';
 
 const location = (attributes: string, rules = '') => ({
   constraints: `<rsc_location id="prefer" ${attributes}>${rules}</rsc_location>`,

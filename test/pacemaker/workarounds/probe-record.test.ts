@@ -1,8 +1,8 @@
 // Replays the history of a refresh as the controller writes it, and asks the real scheduler what follows.
 import { execa } from 'execa';
 import { expect } from 'vitest';
-import { mendProbeRecord } from '../../src/pacemaker/probe-record.js';
-import { CibFile, testWithPacemaker as test } from '../fixtures/cib-file.js';
+import { mendProbeRecord } from '../../../src/pacemaker/workarounds/probe-record.js';
+import { CibFile, testWithPacemaker as test } from '../../fixtures/cib-file.js';
 
 const KEY = '3:9:7:982b76cf-bf32-4be4-b887-b27e0996d252';
 /** The digests of the fixture's parameters, and of no parameters. */

@@ -1,7 +1,11 @@
-import { attributeName } from '../common/node-attributes.js';
-import { descendants, type Element } from '../common/xml.js';
-import { viewCluster } from './cluster-view.js';
-import { constraintId } from './fencing-constraint.js';
+// Pacemaker promotes a replica only after all starts of the clone have finished. A spare node therefore defers its start
+// while a failover is pending. See `actions/deferred-start.ts`.
+//
+// Pacemaker versions: all. Observed with 2.1.5; no later release is known to differ.
+import { attributeName } from '../../common/node-attributes.js';
+import { descendants, type Element } from '../../common/xml.js';
+import { viewCluster } from '../cluster-view.js';
+import { constraintId } from '../fencing-constraint.js';
 
 /** The lowest promotion score of a node with a complete replica. See `fencing/promotion/score.ts`. */
 const REPLICA_SCORE_MIN = 100;

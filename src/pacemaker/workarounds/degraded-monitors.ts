@@ -3,6 +3,8 @@
 // stays pending until the result changes. If the resource stops or changes role first, the pending record remains and
 // the instance counts as possibly active. With more nodes than instances, every transition then restarts another
 // instance. Since 2.1.7, `crm_resource --wait` also hangs.
+//
+// Pacemaker versions: all. Observed with 2.1.5 and 3.0.0.
 import { closeSync, openSync, readdirSync, rmSync } from 'node:fs';
 
 const PREFIX = 'degraded-';

@@ -3,9 +3,11 @@
 // Pacemaker does not reload an instance whose last operation was a demote, such as the secondary after a switchover. It only
 // restarts the recurring monitors with the new values. A later stop receives the values of the last start or reload.
 // The monitors therefore record their values too. Only `recordInitialParameters` throws.
+//
+// Pacemaker versions: all. Observed with 2.1.5; no later release is known to differ.
 import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import type { Environment } from '../common/paths.js';
-import { isRunByPacemaker } from './environment.js';
+import type { Environment } from '../../common/paths.js';
+import { isRunByPacemaker } from '../environment.js';
 
 /** The latest values, as NUL-separated NAME=VALUE entries like those in /proc/PID/environ. */
 const RECORD = 'parameters';
