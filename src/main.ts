@@ -39,7 +39,7 @@ async function run(argv: readonly string[]): Promise<number> {
 }
 
 async function main(argv: readonly string[]): Promise<number> {
-  raiseExecutorShare();
+  raiseExecutorShare(process.env);
   const code = await run(argv);
   const reason = overlongReason();
   if (loaded !== undefined || reason !== undefined) {
