@@ -1,9 +1,17 @@
 import { exitMeanings } from '../pacemaker/exit-codes.js';
 import { advice, longDescription } from '../pacemaker/metadata.js';
-import { parameterList } from '../pacemaker/parameters.js';
+import { parameterGroups, type Parameter } from '../pacemaker/parameters.js';
 import { version } from '../common/version.js';
 import type { Command } from './commands/command.js';
 import { usageOf } from './help.js';
+
+const MANUAL = [
+  '.PP',
+  'The guide begins at',
+  '.IR /usr/share/doc/kemari/docs/README.md .',
+  'Messages, limits and formats are in',
+  '.IR /usr/share/doc/kemari/docs/reference .',
+].join('\n');
 
 /** Escapes text as one roff line that cannot be read as a request. */
 function text(words: string): string {
@@ -33,17 +41,22 @@ function page(
   ].join('\n');
 }
 
+function parameterItem(name: string, { kind, fallback, needs_cold_boot = false, long }: Parameter): string {
+  const words = kind.words === undefined ? (kind.noun ?? kind.type) : kind.words.join(' | ');
+  const otherwise = fallback === '' ? 'optional' : `default ${fallback}`;
+  return item(
+    name,
+    `(${words}; ${otherwise}${needs_cold_boot ? '; applies at the next cold boot' : ''})`,
+    long,
+  );
+}
+
 /** ocf_kemari_vm(7): generated from the parameter, action and exit code tables. */
 export function agentPage(): string {
-  const parameters = parameterList.map(([name, { kind, fallback, needs_cold_boot = false, long }]) => {
-    const words = kind.words === undefined ? (kind.noun ?? kind.type) : kind.words.join(' | ');
-    const otherwise = fallback === '' ? 'optional' : `default ${fallback}`;
-    return item(
-      name,
-      `(${words}; ${otherwise}${needs_cold_boot ? '; applies at the next cold boot' : ''})`,
-      long,
-    );
-  });
+  const parameters = parameterGroups().flatMap(({ title, members }) => [
+    `.SS ${text(title)}`,
+    ...members.map(([name, one]) => parameterItem(name, one)),
+  ]);
   const actions = advice.map(({ name, timeout, interval, role, depth, on_fail }) =>
     item(
       [
@@ -68,7 +81,7 @@ export function agentPage(): string {
         .map(([code, meaning]) => item(code, meaning))
         .join('\n'),
     ],
-    ['SEE ALSO', '.BR kemari (8),\n.BR pcs (8),\n.BR crm_mon (8),\n.I /usr/share/doc/kemari/docs'],
+    ['SEE ALSO', `.BR kemari (8),\n.BR pcs (8),\n.BR crm_mon (8)\n${MANUAL}`],
   ]);
 }
 
@@ -96,6 +109,6 @@ export function commandPage(commands: readonly Command[]): string {
       text('kemari implements the resource agent ocf:kemari:vm and the operator commands below.'),
     ],
     ['COMMANDS', items.join('\n')],
-    ['SEE ALSO', '.BR ocf_kemari_vm (7),\n.I /usr/share/doc/kemari/docs'],
+    ['SEE ALSO', `.BR ocf_kemari_vm (7)\n${MANUAL}`],
   ]);
 }

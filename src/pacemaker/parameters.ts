@@ -22,8 +22,19 @@ import { syncAddresses, witnessHosts } from './sync-address.js';
 export const FIRST_SYNC_PORT = 7900;
 export const LAST_SYNC_PORT = 7999;
 
+/** The headings under which the manual and the man page list the parameters, with the most used first. */
+const GROUP_TITLES = {
+  vm: 'The VM and its disks',
+  failover: 'Failover',
+  link: 'The sync link',
+  guest: 'Boot, shutdown and health checks',
+  checkpoints: 'Checkpoints',
+  host: 'The host',
+} as const;
+
 /** A parameter of the agent. */
 export interface Parameter<T = unknown> {
+  readonly group: keyof typeof GROUP_TITLES;
   readonly kind: Kind<T>;
   /** The default value. Empty if there is none, or if it is determined at run time. */
   readonly fallback: string;
@@ -40,6 +51,7 @@ function parameter<T>(one: Parameter<T>): Parameter<T> {
 /** The OCF parameters. Validation, metadata, help, the man page and docs/reference/parameters.md are generated from this table. */
 export const parameters = {
   config: parameter({
+    group: 'vm',
     kind: optional(path('/etc/kemari/vm1.xml')),
     fallback: '',
     needs_cold_boot: true,
@@ -49,6 +61,7 @@ node. Host tuning and the source of a replicated disk may differ. The default is
 RESOURCE is the resource name. Run "kemari check-config FILE" to check the file.`,
   }),
   sync_address: parameter({
+    group: 'link',
     kind: syncAddresses,
     fallback: '',
     short: 'Node addresses for replication',
@@ -59,6 +72,7 @@ uses migration_network_suffix, then the node attribute kemari-sync-address, then
 standby Corosync link. Use a dedicated network in production, because checkpoints can delay cluster traffic.`,
   }),
   migration_network_suffix: parameter({
+    group: 'link',
     kind: hostNameSuffix,
     fallback: '',
     short: 'Host name suffix for the replication network',
@@ -67,6 +81,7 @@ the first period: with "-sync", n1 becomes n1-sync and n1.example.org becomes n1
 cluster nodes must resolve. Ignored if sync_address is set.`,
   }),
   sync_port: parameter({
+    group: 'link',
     kind: optional(whole(1, 65_535)),
     fallback: '',
     short: 'TCP port for replication',
@@ -75,6 +90,7 @@ first start selects the lowest free port from ${FIRST_SYNC_PORT} to ${LAST_SYNC_
 attribute kemari-sync-port. The VM keeps that port until the resource is deleted.`,
   }),
   transport: parameter({
+    group: 'link',
     kind: oneOf('tls', 'plain'),
     fallback: 'tls',
     short: 'Encryption of replication traffic',
@@ -83,6 +99,7 @@ neither encrypted nor authenticated. Use "plain" only on an isolated network: an
 read and modify the guest.`,
   }),
   rdma: parameter({
+    group: 'link',
     kind: flag,
     fallback: 'false',
     short: 'Use RDMA for the sync link',
@@ -90,6 +107,7 @@ read and modify the guest.`,
 shows which one is in use, and why. The parameter transport still decides about encryption.`,
   }),
   key: parameter({
+    group: 'link',
     kind: path('/etc/kemari/sync.key'),
     fallback: '/etc/kemari/sync.key',
     short: 'Path of the shared key',
@@ -97,6 +115,7 @@ shows which one is in use, and why. The parameter transport still decides about 
 to root.`,
   }),
   witness: parameter({
+    group: 'failover',
     kind: witnessHosts,
     fallback: '',
     short: 'Hosts that run a witness',
@@ -107,6 +126,7 @@ Without a device, they use the first other node that answers. They read the key 
 directory of the sync key. "kemari tune" sets this parameter.`,
   }),
   failover_journal_mib: parameter({
+    group: 'failover',
     kind: mebibytes(0, 2 ** 32),
     fallback: '0',
     short: 'Size of the failover journal (MiB)',
@@ -116,6 +136,7 @@ this size. The node needs twice this size, in free space and in memory. If it is
 journal, the guest loses those writes. "kemari tune --apply --failover-journal" sets 256.`,
   }),
   sync_mode: parameter({
+    group: 'checkpoints',
     kind: oneOf('adaptive', 'event', 'interval', 'compare'),
     fallback: 'adaptive',
     short: 'Checkpoint trigger',
@@ -126,6 +147,7 @@ copies produce needs no checkpoint. That doubles the secondary's memory. The pai
 does not pay, and for a guest with a shared disk, UEFI variables or a TPM.`,
   }),
   commit: parameter({
+    group: 'checkpoints',
     kind: oneOf('pipelined', 'sync'),
     fallback: 'pipelined',
     short: 'Whether the guest waits for each acknowledgement',
@@ -135,6 +157,7 @@ fails in "sync" mode, the guest stays paused until it may run unprotected or rep
 require a new initial sync.`,
   }),
   latency_budget: parameter({
+    group: 'checkpoints',
     kind: milliseconds(...ranges.latency_budget_ms),
     fallback: '5ms',
     short: 'Maximum delay for batching output',
@@ -143,12 +166,14 @@ writes faster than its pages are replicated, the primary also shortens the epoch
 about this long.`,
   }),
   interval: parameter({
+    group: 'checkpoints',
     kind: milliseconds(...ranges.interval_ms),
     fallback: '20ms',
     short: 'Checkpoint interval',
     long: `Time between checkpoints with sync_mode=interval.`,
   }),
   paused_max: parameter({
+    group: 'checkpoints',
     kind: percent(...ranges.paused_max_percent),
     fallback: '75',
     short: 'Maximum share of time paused for checkpoints (percent)',
@@ -157,6 +182,7 @@ page faults after each pause. The primary delays checkpoints to stay within this
 take precedence. 100 disables the limit.`,
   }),
   compression: parameter({
+    group: 'checkpoints',
     kind: oneOf('auto', 'off', 'lz4', 'zstd'),
     fallback: 'auto',
     short: 'Checkpoint compression',
@@ -164,6 +190,7 @@ take precedence. 100 disables the limit.`,
 primary measures which choice is fastest on this network.`,
   }),
   epoch_age: parameter({
+    group: 'checkpoints',
     kind: milliseconds(...ranges.max_epoch_age_ms),
     fallback: '100ms',
     short: 'Maximum time between checkpoints',
@@ -172,6 +199,7 @@ least 2s. If the previous checkpoint is still unacknowledged at this limit, the 
 is 1s. A guest is idle after one second without output, without disk writes, and with few dirty pages.`,
   }),
   epoch_mib: parameter({
+    group: 'checkpoints',
     kind: mebibytes(...ranges.max_epoch_bytes),
     fallback: '16',
     short: 'Maximum data written between checkpoints (MiB)',
@@ -179,6 +207,7 @@ is 1s. A guest is idle after one second without output, without disk writes, and
 secondary is unreachable, the guest may write 16 times this amount before it is paused.`,
   }),
   hold_mib: parameter({
+    group: 'checkpoints',
     kind: mebibytes(...ranges.hold_bytes),
     fallback: '4',
     short: 'Size of the output buffer (MiB)',
@@ -186,6 +215,7 @@ secondary is unreachable, the guest may write 16 times this amount before it is 
 half full, the primary pauses the guest until the acknowledgement arrives. No output is dropped.`,
   }),
   ack_timeout: parameter({
+    group: 'failover',
     kind: milliseconds(...ranges.ack_timeout_ms),
     fallback: '3s',
     short: 'Checkpoint acknowledgement timeout',
@@ -193,6 +223,7 @@ half full, the primary pauses the guest until the acknowledgement arrives. No ou
 time restarts while the checkpoint is still being transmitted or applied, for up to 60 s in total.`,
   }),
   freeze_timeout: parameter({
+    group: 'failover',
     kind: milliseconds(...ranges.freeze_timeout_ms),
     fallback: '60s',
     short: 'Time until a guest with suspended output is paused',
@@ -201,6 +232,7 @@ time restarts while the checkpoint is still being transmitted or applied, for up
 confirmed outdated, stopped or fenced. 0 disables this timeout; the buffer limits can still pause the guest.`,
   }),
   max_delay: parameter({
+    group: 'failover',
     kind: milliseconds(0, 60_000),
     fallback: '0',
     short: 'Delay of replies at which the replica is given up',
@@ -209,6 +241,7 @@ the delay is. With a time such as 200ms, the primary gives up a replica that kee
 gets a replica on another node that runs an instance, or runs unprotected until the slow node has recovered.`,
   }),
   disk_mode: parameter({
+    group: 'vm',
     kind: diskModes,
     fallback: 'auto',
     needs_cold_boot: true,
@@ -222,6 +255,7 @@ The UEFI NVRAM file and the TPM state file are shared if they are on shared stor
 override this, add "nvram" or "tpm" to the list, as in "nvram:shared".`,
   }),
   flush: parameter({
+    group: 'vm',
     kind: oneOf('strict', 'memory'),
     fallback: 'strict',
     short: 'Durability of flushed disk writes',
@@ -233,6 +267,7 @@ confirmed to clients. That epoch can span epoch_age, the time needed to store th
 that has just ended. The setting applies to all disks, because output waits for the slowest one.`,
   }),
   resync_rate: parameter({
+    group: 'link',
     kind: mebibytesPerSecond(...ranges.resync_mib_per_s),
     fallback: '0',
     short: 'Maximum rate of an initial sync (MiB/s)',
@@ -241,6 +276,7 @@ network bandwidth for other uses. Holes and zeroes do not count. The limit for R
 too fast for it. 0 means unlimited.`,
   }),
   time_catch_up: parameter({
+    group: 'checkpoints',
     kind: milliseconds(...ranges.time_catch_up_max_ms),
     fallback: '15s',
     short: 'Maximum guest clock step after a pause',
@@ -248,6 +284,7 @@ too fast for it. 0 means unlimited.`,
 guest is paused. Without KVM, a Linux guest reports a step of 20 seconds as a lockup.`,
   }),
   wake_latency: parameter({
+    group: 'host',
     kind: microseconds(...ranges.wake_latency_us),
     fallback: '0',
     short: 'CPU wake-up latency limit',
@@ -256,6 +293,7 @@ second. 0 keeps the CPUs out of sleep states, which reduces response times but u
 management unchanged.`,
   }),
   tracker: parameter({
+    group: 'host',
     kind: oneOf('auto', 'pagemap-scan', 'userfaultfd', 'kvm-log', 'compare'),
     fallback: 'auto',
     needs_cold_boot: true,
@@ -267,6 +305,7 @@ works with any kernel. It doubles memory use and adds about 0.1 seconds per GiB 
 first of these that the host supports.`,
   }),
   allow_unfenced: parameter({
+    group: 'failover',
     kind: flag,
     fallback: 'false',
     short: 'Allow a cluster without fencing',
@@ -274,6 +313,7 @@ first of these that the host supports.`,
 corrupt its data. Use this only for tests.`,
   }),
   allow_qemu_commandline: parameter({
+    group: 'vm',
     kind: flag,
     fallback: 'false',
     needs_cold_boot: true,
@@ -283,6 +323,7 @@ only arguments that cannot bypass replication, such as -fw_cfg, -smbios, -rtc an
 check-config --allow-qemu-commandline FILE" to list the rejected arguments. If false, the agent rejects the element.`,
   }),
   boot_elsewhere: parameter({
+    group: 'failover',
     kind: flag,
     fallback: 'false',
     short: 'Boot an unprotected guest on another node after a failure',
@@ -292,6 +333,7 @@ another node once the failed node is fenced. This requires shared storage.
 With a replicated NVRAM or TPM state file, the other node boots with the copy of its last complete sync.`,
   }),
   boot_after: parameter({
+    group: 'guest',
     kind: resourceNames,
     fallback: '',
     short: 'VMs that must be up before this guest boots',
@@ -300,6 +342,7 @@ promoted. A VM with monitor_scripts is promoted only when its scripts succeed. T
 guest, its replica, a failover or a switchover.`,
   }),
   monitor_scripts: parameter({
+    group: 'guest',
     kind: paths('/etc/kemari/vm1-web /etc/kemari/vm1-db', 16),
     fallback: '',
     short: 'Guest health check programs',
@@ -308,6 +351,7 @@ them in sequence on the primary, within its timeout. If a program fails, the clu
 replica and boots it again. A promote that boots the guest completes only when all programs succeed.`,
   }),
   host_scripts: parameter({
+    group: 'guest',
     kind: paths('/etc/kemari/check-disks', 16),
     fallback: '',
     short: 'Host health check programs',
@@ -316,6 +360,7 @@ in addition to its built-in checks. Those cover memory errors, machine checks, t
 installed, disk health. If a program fails, a protected guest switches over to the secondary without losing state.`,
   }),
   autoset_utilization_cpu: parameter({
+    group: 'host',
     kind: flag,
     fallback: 'true',
     short: 'Set the cpu utilization attribute',
@@ -323,6 +368,7 @@ installed, disk health. If a program fails, a protected guest switches over to t
 also applies to the secondary, which needs the CPUs after a failover.`,
   }),
   autoset_utilization_hv_memory: parameter({
+    group: 'host',
     kind: flag,
     fallback: 'true',
     short: 'Set the hv_memory utilization attribute',
@@ -330,6 +376,7 @@ also applies to the secondary, which needs the CPUs after a failover.`,
 the primary and the secondary use this much memory.`,
   }),
   force_stop: parameter({
+    group: 'guest',
     kind: flag,
     fallback: 'false',
     short: 'Stop the guest without a graceful shutdown',
@@ -337,6 +384,7 @@ the primary and the secondary use this much memory.`,
 before the operation times out. If true, it forces the guest off immediately.`,
   }),
   shutdown_mode: parameter({
+    group: 'guest',
     kind: oneOfKnown(
       ['acpi', 'agent'],
       ['initctl', 'signal', 'paravirt'],
@@ -348,6 +396,7 @@ before the operation times out. If true, it forces the guest off immediately.`,
 "acpi" if the domain has no agent channel, or if the guest agent fails or does not reply within 5 seconds.`,
   }),
   log_level: parameter({
+    group: 'host',
     kind: oneOf(...logLevels),
     fallback: 'info',
     short: 'Log level',
@@ -365,11 +414,19 @@ export type ParameterValues = ParsedValues & {
   readonly has_epoch_age: boolean;
 };
 
-/** The parameters and their names, in documentation order. */
+/** The parameters and their names, in the order of the metadata. */
 export const parameterList: readonly (readonly [ParameterName, Parameter])[] = Object.entries(parameters) as [
   ParameterName,
   Parameter,
 ][];
+
+/** The parameters in their groups, for the manual and the man page. */
+export function parameterGroups(): readonly { title: string; members: typeof parameterList }[] {
+  return Object.entries(GROUP_TITLES).map(([group, title]) => ({
+    title,
+    members: parameterList.filter(([, one]) => one.group === group),
+  }));
+}
 
 /** @throws AgentError bad-parameter: a value is invalid on every node */
 export function readParameters(env: Environment): ParameterValues {

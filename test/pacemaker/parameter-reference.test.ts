@@ -1,13 +1,17 @@
 // Generates docs/reference/parameters.md from the parameter table and checks that the file is current.
 import { expect, test } from 'vitest';
-import { parameterList } from '../../src/pacemaker/parameters.js';
+import { parameterGroups, type parameterList } from '../../src/pacemaker/parameters.js';
 
 const HEADER = `# Resource parameters
 
 <!-- Generated from src/pacemaker/parameters.ts. To update: npx vitest run test/pacemaker/parameter-reference.test.ts --update -->
 
-All parameters of \`ocf:kemari:vm\` are optional. Change one with \`pcs resource update vm1 NAME=VALUE\`.
+All parameters of \`ocf:kemari:vm\` are optional. Most VMs need only \`disk_mode\`, and the \`witness\` that \`kemari tune\` sets.
+Change one with \`pcs resource update vm1 NAME=VALUE\`.
 No change reboots the guest. A change applies to the running VM at once, unless this page says that it applies at the next cold boot. See [Changing parameters](../changes.md#parameters).
+`;
+
+const SYNTAX = `Values have this syntax:
 
 - Keywords and units are case-insensitive. Surrounding spaces are ignored. An empty value selects the default.
 - A time takes the unit \`us\`, \`ms\`, \`s\`, \`min\` or \`h\`, as in \`1.5s\`. A number without a unit is in seconds.
@@ -28,11 +32,19 @@ function section([
     ...(needs_cold_boot ? ['Applies at the next cold boot.'] : []),
   ];
   const description = long.replaceAll('\n', ' ').replaceAll('"', '`');
-  return `## ${name}\n\n${facts.join(' ')}\n\n${description}\n`;
+  return `### ${name}\n\n${facts.join(' ')}\n\n${description}\n`;
+}
+
+function page(): string {
+  const groups = parameterGroups();
+  const index = groups.map(
+    ({ title, members }) =>
+      `| ${title} | ${members.map(([name]) => `[\`${name}\`](#${name})`).join(', ')} |\n`,
+  );
+  const sections = groups.flatMap(({ title, members }) => [`## ${title}\n`, ...members.map(section)]);
+  return [HEADER, `| Group | Parameters |\n|---|---|\n${index.join('')}`, SYNTAX, ...sections].join('\n');
 }
 
 test('docs/reference/parameters.md matches the parameter table', async () => {
-  await expect([HEADER, ...parameterList.map(section)].join('\n')).toMatchFileSnapshot(
-    '../../docs/reference/parameters.md',
-  );
+  await expect(page()).toMatchFileSnapshot('../../docs/reference/parameters.md');
 });
