@@ -1,35 +1,24 @@
 import type { Command, CommandGroup } from './commands/command.js';
 
-const COLUMNS = 80;
-
 /** The command's name and positional arguments, in the notation of yargs. */
 export function usageOf({ name, arguments: positionals = [] }: Command): string {
   return [name, ...positionals.map((one) => (one.required ? `<${one.name}>` : `[${one.name}]`))].join(' ');
 }
 
-/** The text of `kemari --help`. It fits a terminal of 80 columns and 24 lines. */
+/** The text of `kemari --help`. It fits a terminal of 80 columns. */
 export function overview(groups: readonly CommandGroup[], commands: readonly Command[]): string {
   const actions = commands.filter(({ kind }) => kind === 'action');
-  const width = Math.max(...groups.map(({ title }) => title.length));
-  const row = ({ title, commands: listed }: CommandGroup) => {
-    const lines = [`  ${title.padEnd(width)}`];
-    for (const { name } of listed) {
-      const line = lines.pop() ?? '';
-      lines.push(
-        ...(`${line}  ${name}`.length <= COLUMNS
-          ? [`${line}  ${name}`]
-          : [line, ' '.repeat(width + 4) + name]),
-      );
-    }
-    return lines;
-  };
+  const width = Math.max(...groups.flatMap((group) => group.commands.map(({ name }) => name.length)));
+  const section = ({ title, commands: listed }: CommandGroup): string[] => [
+    `${title}:`,
+    ...listed.map(({ name, summary }) => `  ${name.padEnd(width)}  ${summary}`),
+    '',
+  ];
   return [
     'Usage: kemari COMMAND [OPTIONS]',
     'Keeps a virtual machine and its TCP connections running when its host fails.',
     '',
-    'Commands:',
-    ...groups.flatMap(row),
-    '',
+    ...groups.flatMap(section),
     'OCF actions, which Pacemaker runs as ocf:kemari:vm:',
     `  ${actions.map(({ name }) => name).join(' ')}`,
     '',

@@ -2,16 +2,16 @@ import { expect, test } from 'vitest';
 import { commands } from '../../src/cli/commands.js';
 import { Host } from '../fixtures/host.js';
 
-test('the overview fits one screen and lists operator commands before OCF actions', async () => {
+test('the overview gives the purpose of each command and lists operator commands before OCF actions', async () => {
   const { code, stdout } = await (await Host.create()).run('--help');
   const lines = stdout.split('\n');
   expect(code).toBe(0);
-  expect(lines.length).toBeLessThan(24);
   expect(lines.filter((line) => line.length > 80)).toEqual([]);
   const [operator, action] = stdout.split('OCF actions');
-  for (const { name, kind } of commands) {
+  for (const { name, kind, summary } of commands) {
     if (kind === 'internal') expect(stdout).not.toContain(`kemari ${name}`);
     else expect({ operator, action }[kind]).toContain(name);
+    if (kind === 'operator') expect(lines).toContain(`  ${name.padEnd(12)}  ${summary}`);
   }
 });
 
