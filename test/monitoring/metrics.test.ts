@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
+import dashboard from '../../packaging/monitoring/dashboard.json' with { type: 'json' };
 import type { ReportedEngineStatus } from '../../src/engine/messages.js';
 import { localInstanceOf } from '../../src/monitoring/local-instance.js';
 import { parseListenAddress, serveMetrics } from '../../src/monitoring/metrics-server.js';
@@ -72,6 +73,15 @@ test('the rules and the dashboard use existing metrics, and the manual lists all
   for (const file of ['alerts.yml', 'dashboard.json'])
     expect(exported).toEqual(expect.arrayContaining(names(read(`packaging/monitoring/${file}`))));
   expect(names(read('docs/reference/metrics.md'))).toEqual(exported);
+});
+
+test('the dashboard shows every metric that an alert watches', () => {
+  const watched = read('packaging/monitoring/alerts.yml').match(/\bkemari_\w+/g) ?? [];
+  const shown = dashboard.panels.flatMap(({ targets }) =>
+    targets.flatMap(({ expr }) => expr.match(/\bkemari_\w+/g) ?? []),
+  );
+  expect(watched).toContain('kemari_vm_host_hazard');
+  expect(shown).toEqual(expect.arrayContaining(watched));
 });
 
 test.each([

@@ -86,7 +86,8 @@ test('both nodes report the protected VM, and doctor checks the host', async () 
   expect(summary).toMatch(/^vm1: protected since \d{4}-.*Z$/m);
   expect(summary).toMatch(new RegExp(`${primary} +primary, protected`));
   expect(summary).toMatch(new RegExp(`${secondary} +secondary, in sync`));
-  expect(stdout).not.toContain('last error');
+  expect(stdout).not.toMatch(/last error|generation|score/);
+  expect((await shell(primary, 'kemari status --verbose')).stdout).toMatch(/generation +\d+[^]*score +\d+/);
   expect((await shell(secondary, 'kemari status --check')).stdout.split('\n')[0]).toBe(
     summary.split('\n')[0],
   );
@@ -175,10 +176,10 @@ test('a cut sync link fires the alert, and every report clears after the repair'
   );
   expect(await firing()).toEqual([]);
 
-  // Every panel has data, except that no initial sync is running.
+  // Every panel has data, except that this VM has no initial sync, no witness, no hazard and no delay.
   for (const { title, targets } of dashboard.panels) {
     const expression = targets[0]?.expr.replaceAll('$vm', 'vm1').replaceAll('$__rate_interval', '1m') ?? '';
-    if (title.includes('sync')) expect(await query(expression)).toEqual([]);
+    if (/sync|Witness|hazards|Delayed/.test(title)) expect(await query(expression)).toEqual([]);
     else await waitFor(`data for "${title}"`, async () => (await query(expression)).length === 1, WAIT);
   }
 
