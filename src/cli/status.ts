@@ -15,6 +15,8 @@ export interface StatusOptions {
   readonly json: boolean;
   /** With `json`, also lists the VMs that have no instance on this node. */
   readonly all: boolean;
+  /** Also shows the internal values of the local instances. */
+  readonly verbose: boolean;
   readonly check: boolean;
   readonly wait: boolean;
   /** The limit of `wait` in seconds. */
@@ -43,7 +45,7 @@ export async function status(options: StatusOptions, env: Environment): Promise<
         hazards: hazards.get(vm.resource) ?? [],
       }));
     writeAll(1, `${JSON.stringify(resource === undefined ? listed : listed[0])}\n`);
-  } else writeAll(1, `${format(overview, hazards, isCheck)}\n`);
+  } else writeAll(1, `${format(overview, hazards, isCheck && !options.verbose, options.verbose)}\n`);
   // A hazard does not pass by itself, so `--wait` alone ignores it.
   if (options.check && [...hazards.values()].some((list) => list.length > 0)) return exitCode.generic;
   if (options.check && unarmed(overview).length > 0) return exitCode.generic;
@@ -64,7 +66,7 @@ function timeoutOf({ wait, timeout }: StatusOptions): number {
   );
 }
 
-function format({ cluster, vms }: Overview, hazards: Hazards, isBrief: boolean): string {
+function format({ cluster, vms }: Overview, hazards: Hazards, isBrief: boolean, isVerbose: boolean): string {
   if (vms.length === 0) {
     const why =
       typeof cluster === 'string'
@@ -75,6 +77,8 @@ function format({ cluster, vms }: Overview, hazards: Hazards, isBrief: boolean):
   // If the cluster has no such resource or does not answer, the local error is the best explanation.
   const hasDetails = ({ is_local, protection }: VmOverview) =>
     !isBrief && (is_local || protection.state === 'unknown');
-  const details = vms.filter(hasDetails).map(({ local }) => describeInstance(local.details));
-  return [...vms.map((vm) => summarize(vm, hazards.get(vm.resource))), ...details].join('\n\n');
+  const details = vms.filter(hasDetails).map(({ local }) => describeInstance(local.details, isVerbose));
+  return [...vms.map((vm) => summarize(vm, hazards.get(vm.resource))), ...details]
+    .filter(Boolean)
+    .join('\n\n');
 }

@@ -4,17 +4,24 @@ import { formatTimestamp } from '../supervisor/model/status-attribute.js';
 import { describeCompare } from './describe-compare.js';
 import type { InstanceStatus } from './local-instance.js';
 
-type Row = readonly [name: string, value: string];
+/** A row with `is_detail` repeats the VM's summary, or shows an internal value that needs no action. */
+type Row = readonly [name: string, value: string, is_detail?: boolean];
 
-/** Formats the status of one instance on this node. */
-export function describeInstance(status: InstanceStatus): string {
+const detail = (name: string, value: string): Row => [name, value, true];
+
+/** Formats the status of one instance on this node. Returns an empty string if it adds nothing to the VM's summary. */
+export function describeInstance(status: InstanceStatus, isVerbose = false): string {
   const { resource, node, phase = 'none', engine, frozen_since_ms } = status;
   const rows: Row[] = engine
     ? engineRows(engine, frozen_since_ms)
     : [['state', phase === 'none' ? 'not running' : phase]];
   rows.push(...settingRows(status), ...supervisorRows(status));
+  const shown = rows.filter(([, , is_detail = false]) => isVerbose || !is_detail);
+  if (shown.length === 0) return '';
   const heading = [resource, node].filter(Boolean).join(' on ');
-  return [heading, ...rows.map(([name, value]) => `  ${name.padEnd(12)} ${value}`)].map(printable).join('\n');
+  return [heading, ...shown.map(([name, value]) => `  ${name.padEnd(12)} ${value}`)]
+    .map(printable)
+    .join('\n');
 }
 
 /** Formats the progress of the initial sync. */
@@ -76,15 +83,21 @@ const suspendModes = new Map([
   ],
 ]);
 
+/** The engine gives a reason only if it could not use its first choice. */
+function choiceRow(name: string, choice: string, reason: string | null | undefined): Row {
+  return typeof reason === 'string' ? [name, `${choice}: ${reason}`] : detail(name, choice);
+}
+
 function engineRows(engine: ReportedEngineStatus, since: number | null | undefined): Row[] {
   const { peer, journal, pause_us: pause, sync_progress: progress } = engine;
   const moment =
     typeof since === 'number' && Number.isSafeInteger(since) ? ` since ${formatTimestamp(since)}` : '';
-  const rows: Row[] = [['state', `${engine.role}, ${engine.state}${moment}`]];
+  const rows: Row[] = [detail('state', `${engine.role}, ${engine.state}${moment}`)];
   if (progress) rows.push(['sync', describeProgress(progress)]);
   if (journal) rows.push(['journal', `${journal.state}, ${Math.ceil(journal.bytes / 2 ** 20)} MiB`]);
-  rows.push(['generation', `${engine.generation}, epoch ${engine.epoch}`]);
-  rows.push(['peer', `${peer.node ?? 'the other node'}, ${peer.connected ? 'connected' : 'not connected'}`]);
+  rows.push(detail('generation', `${engine.generation}, epoch ${engine.epoch}`));
+  const link = peer.connected ? 'connected' : 'not connected';
+  rows.push(['peer', `${peer.node ?? 'the other node'}, ${link}`, peer.connected]);
   if (engine.transport === 'plain') rows.push(['sync link', 'NOT ENCRYPTED (transport plain)']);
   if (engine.rdma)
     rows.push([
@@ -93,9 +106,9 @@ function engineRows(engine: ReportedEngineStatus, since: number | null | undefin
     ]);
   if (engine.compare) rows.push(['sync mode', describeCompare(engine.compare)]);
   if (engine.follower !== undefined) rows.push(['follower', engine.follower]);
-  rows.push(['checkpoints', String(engine.checkpoints)]);
+  rows.push(detail('checkpoints', String(engine.checkpoints)));
   if (engine.scrub) rows.push(['scrub', describeScrub(engine.scrub)]);
-  if (pause) rows.push(['pause', `p50 ${pause.p50} us, p99 ${pause.p99} us`]);
+  if (pause) rows.push(detail('pause', `p50 ${pause.p50} us, p99 ${pause.p99} us`));
   const waits = pausedFor.get(engine.paused_for ?? '');
   if (waits !== undefined) rows.push(['guest', `paused: ${waits}`]);
   if (engine.slowdown) {
@@ -114,12 +127,18 @@ function engineRows(engine: ReportedEngineStatus, since: number | null | undefin
   if (crashes > 0) rows.push(['crashes', `${crashes} (guest panics and watchdog timeouts on this node)`]);
   const resets = engine.totals?.resets ?? 0;
   if (resets > 0) rows.push(['resets', `${resets} (reboots and resets of the guest on this node)`]);
-  if (engine.paused_percent !== null) rows.push(['paused', `${engine.paused_percent}% of the last seconds`]);
-  if (engine.guest_lag_ms !== null) rows.push(['guest time', `${engine.guest_lag_ms} ms behind the host's`]);
-  rows.push(['accelerator', [engine.accel, engine.accel_reason].filter(Boolean).join(': ')]);
-  rows.push(['tracker', [engine.tracker, engine.tracker_reason].filter(Boolean).join(': ')]);
+  if (engine.paused_percent !== null)
+    rows.push(detail('paused', `${engine.paused_percent}% of the last seconds`));
+  if (engine.guest_lag_ms !== null)
+    rows.push(detail('guest time', `${engine.guest_lag_ms} ms behind the host's`));
+  rows.push(choiceRow('accelerator', engine.accel, engine.accel_reason));
+  rows.push(choiceRow('tracker', engine.tracker, engine.tracker_reason));
   if (engine.suspend !== undefined)
-    rows.push(['suspend', suspendModes.get(engine.suspend) ?? engine.suspend]);
+    rows.push([
+      'suspend',
+      suspendModes.get(engine.suspend) ?? engine.suspend,
+      engine.suspend === 'transparent',
+    ]);
   if (engine.drives) rows.push(['drives', engine.drives.map(describeDrive).join(', ')]);
   for (const { device, state, reason } of engine.ports ?? [])
     if (state !== 'up') rows.push(['network', `${device} ${state}: ${reason ?? ''}`]);
@@ -131,7 +150,7 @@ function engineRows(engine: ReportedEngineStatus, since: number | null | undefin
 function settingRows(status: InstanceStatus): Row[] {
   const { sync_endpoint: endpoint, pending_changes: pending = [], rejected_parameters = {} } = status;
   const rows: Row[] = [];
-  if (endpoint) rows.push(['sync address', `${endpoint.address} port ${endpoint.port}`]);
+  if (endpoint) rows.push(detail('sync address', `${endpoint.address} port ${endpoint.port}`));
   if (typeof endpoint?.corosync_link === 'number')
     rows.push([
       'warning',
@@ -147,12 +166,11 @@ function supervisorRows(status: InstanceStatus): Row[] {
   const { durable, promotion_score, host_trouble, sick, monitor, failure, witness } = status;
   const rows: Row[] = [];
   if (durable)
-    rows.push([
-      'on disk',
-      `generation ${durable.generation}, owner ${durable.owner ?? '-'}, ${durable.sync}`,
-    ]);
-  if (witness) rows.push(['witness', witness.armed ? 'armed' : `not armed: ${witness.reason ?? ''}`]);
-  if (promotion_score !== undefined) rows.push(['score', promotion_score ?? 'none']);
+    rows.push(
+      detail('on disk', `generation ${durable.generation}, owner ${durable.owner ?? '-'}, ${durable.sync}`),
+    );
+  if (witness) rows.push(detail('witness', witness.armed ? 'armed' : `not armed: ${witness.reason ?? ''}`));
+  if (promotion_score !== undefined) rows.push(detail('score', promotion_score ?? 'none'));
   if (typeof host_trouble === 'string') rows.push(['host', `WARNING: ${host_trouble}`]);
   if (typeof status.replica_warning === 'string')
     rows.push(['failover', `WARNING: ${status.replica_warning}`]);

@@ -2,6 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { expect, test } from 'vitest';
 import type { ReportedEngineStatus } from '../../src/engine/messages.js';
 import { describeInstance } from '../../src/monitoring/describe-instance.js';
+import type { InstanceStatus } from '../../src/monitoring/local-instance.js';
 
 interface Reply {
   readonly ok?: { readonly status?: ReportedEngineStatus };
@@ -15,8 +16,42 @@ const [primary, secondary] = replies.flatMap(({ ok }) => (ok?.status ? [ok.statu
   ReportedEngineStatus,
 ];
 
+const labels = (text: string): string[] =>
+  text
+    .split('\n')
+    .slice(1)
+    .map((line) => line.slice(2, 14).trim());
+
+test('only a verbose status repeats the summary and shows internal values', () => {
+  const status: InstanceStatus = {
+    ...{ resource: 'vm1', node: 'n1', engine: primary, promotion_score: '10000' },
+    witness: { armed: true, host: 'n3', reason: null, failover_waits: null },
+  };
+  const internal = [
+    'state',
+    'generation',
+    'checkpoints',
+    'pause',
+    'paused',
+    'guest time',
+    'witness',
+    'score',
+  ];
+  expect(labels(describeInstance(status, true))).toEqual(expect.arrayContaining(internal));
+  expect(labels(describeInstance(status)).filter((label) => internal.includes(label))).toEqual([]);
+});
+
+test('status shows the tracker and the peer only if they need attention', () => {
+  const shown = (tracker_reason: string | null, connected: boolean) =>
+    describeInstance({ engine: { ...primary, tracker_reason, peer: { ...primary.peer, connected } } });
+  expect(shown(null, true)).not.toMatch(/^ +(tracker|peer) /m);
+  expect(shown('the kernel is too old', false)).toMatch(
+    /peer +.*not connected[^]*tracker +.*: the kernel is too old/,
+  );
+});
+
 test('status shows the pause reason and the guest clock lag', () => {
-  const lines = describeInstance({ resource: 'vm1', node: 'n1', engine: primary }).split('\n');
+  const lines = describeInstance({ resource: 'vm1', node: 'n1', engine: primary }, true).split('\n');
   expect(lines).toContain('  paused       48% of the last seconds');
   expect(lines.join('\n')).toMatch(/ guest {8}paused: it has reached epoch_age/);
   expect(lines).toContain("  guest time   0 ms behind the host's");
@@ -40,8 +75,8 @@ test('status shows when output was suspended', () => {
     engine,
     frozen_since_ms: Date.parse('2026-01-02T03:04:05.678Z'),
   };
-  expect(describeInstance(frozen)).toContain('primary, frozen since 2026-01-02 03:04:05Z');
-  expect(describeInstance({ ...frozen, frozen_since_ms: null })).toMatch(/primary, frozen$/m);
+  expect(describeInstance(frozen, true)).toContain('primary, frozen since 2026-01-02 03:04:05Z');
+  expect(describeInstance({ ...frozen, frozen_since_ms: null }, true)).toMatch(/primary, frozen$/m);
 });
 
 test('with rdma=true, status shows what carries the sync link', () => {
@@ -55,7 +90,7 @@ test('with rdma=true, status shows what carries the sync link', () => {
 });
 
 test('status omits guest timing on a secondary', () => {
-  const text = describeInstance({ resource: 'vm1', node: 'n2', engine: secondary });
+  const text = describeInstance({ resource: 'vm1', node: 'n2', engine: secondary }, true);
   expect(text).toContain('secondary, receiving');
   expect(text).not.toMatch(/paused|guest time/);
 });

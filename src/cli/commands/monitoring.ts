@@ -16,6 +16,7 @@ export const monitoringCommands: readonly Command[] = [
         summary:
           'Exit with 0 if all enabled VMs are protected, have no hazard and can use their witness, otherwise with 1',
       },
+      { name: 'verbose', summary: 'Also show the counters and the internal state of the local instances' },
       { name: 'wait', summary: 'Wait until all enabled VMs are protected, with progress on stderr' },
       {
         name: 'json',
@@ -37,6 +38,7 @@ export const monitoringCommands: readonly Command[] = [
           resource: given.arguments[0],
           json: given.switches.has('json'),
           all: given.switches.has('all'),
+          verbose: given.switches.has('verbose'),
           check: given.switches.has('check'),
           wait: given.switches.has('wait'),
           timeout: given.options.get('timeout')?.at(-1),

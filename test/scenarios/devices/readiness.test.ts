@@ -74,7 +74,7 @@ test('a lost file or a wrong passphrase ends the protection, but not the replica
   await expectCheck();
   await shell(secondary, 'mv vdb vdb.away');
   await expectCheck(/cannot take over: guest disk vdb cannot be reached/);
-  expect(await shell(secondary, 'kemari status')).toMatch(/score +100\n/);
+  expect(await shell(secondary, 'kemari status --verbose')).toMatch(/score +100\n/);
   await shell(secondary, 'mv vdb.away vdb; mv base base.away');
   await expectCheck(/cannot take over: guest disk vda cannot be reached.*\/base/);
   await shell(secondary, `mv base.away base; printf wrong >${KEY_FILE}`);

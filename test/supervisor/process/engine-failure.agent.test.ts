@@ -258,7 +258,7 @@ test('only root can access sockets, spec and state, and a running resource shows
     phase: 'running',
     engine: { state: 'in-sync' },
   });
-  expect((await host.run('status')).stdout).toContain('vm1 on n1');
+  expect((await host.run('status --verbose')).stdout).toMatch(/^vm1 on n1\n +state +secondary, in-sync$/m);
   expect(await readFile(host.paths.log, 'utf8')).toContain('supervisor started');
 });
 
