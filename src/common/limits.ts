@@ -17,6 +17,8 @@ export const limits = {
   tune_poll_ms: 250,
   /** The default of `kemari drill --timeout`. It includes the reboot of a fenced server. */
   drill_ms: 900_000,
+  /** How long a drill waits for a recovery before it shows why a VM is not protected. */
+  drill_quiet_ms: 30_000,
   /** The interval of a drill's echo requests, and its wait for a reply before and after the failover. */
   drill_ping_interval_ms: 20,
   drill_ping_check_ms: 5_000,

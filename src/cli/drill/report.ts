@@ -1,4 +1,5 @@
-// The announcement and the result of a drill. Pure.
+// The announcement, the progress and the result of a drill. Pure.
+import type { Verdict } from '../../monitoring/assess.js';
 import { NOTHING_OBSERVED, type Observation } from './observation.js';
 import type { AffectedVm, Plan } from './plan.js';
 
@@ -32,6 +33,23 @@ export interface Report {
 interface VmReport extends AffectedVm, Omit<Observation, 'loss'> {
   /** Null if the drill ended before that was known. */
   readonly kept_running: boolean | null;
+}
+
+export const FINISHING = 'waiting for Pacemaker to finish';
+
+/** The progress of a recovery whose guests have kept running. It omits the failure that the drill has caused. */
+export function describeRecovery(
+  vms: readonly { readonly resource: string; readonly protection: Pick<Verdict, 'state' | 'reason'> }[],
+  observations: Findings['observations'],
+): string[] {
+  const lines = vms.flatMap(({ resource, protection: { state, reason } }) => {
+    if (state === 'protected') return [];
+    if (state === 'syncing' || state === 'unhealthy' || state === 'crashed')
+      return [`${resource}: ${state}: ${reason ?? ''}`];
+    const hasReplica = typeof observations.get(resource)?.unprotected_ms === 'number';
+    return [hasReplica ? FINISHING : `${resource}: the guest runs; waiting for a new replica`];
+  });
+  return [...new Set(lines)];
 }
 
 export function describePlan({ resource, fence, target, vms, other_resources }: Plan): string[] {

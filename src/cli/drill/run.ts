@@ -19,7 +19,7 @@ import { PingProbe, type PingRequest } from './ping-probe.js';
 import type { Plan } from './plan.js';
 import type { RelayRequest } from './protocol.js';
 import { RelayClient } from './relay-client.js';
-import type { Findings } from './report.js';
+import { describeRecovery, FINISHING, type Findings } from './report.js';
 
 export interface RunOptions {
   readonly env: Environment;
@@ -32,6 +32,13 @@ export interface RunOptions {
   readonly signal: AbortSignal;
 }
 
+interface Pending {
+  /** What the drill is waiting for. A timeout reports these lines. */
+  readonly lines: readonly string[];
+  /** Replaces the lines in the progress output. */
+  readonly shown?: readonly string[];
+}
+
 export class DrillRun {
   readonly #plan: Plan;
   readonly #options: RunOptions;
@@ -40,7 +47,9 @@ export class DrillRun {
   readonly #findings: Findings;
   #ping: PingProbe | undefined;
   #began_ms = monotonic();
-  /** What the drill is waiting for. */
+  /** The progress lines on the screen. */
+  #shown: readonly string[] = [];
+  /** What the drill is waiting for, with the causes. */
   #pending: readonly string[] = [];
 
   constructor(plan: Plan, options: RunOptions) {
@@ -132,13 +141,13 @@ export class DrillRun {
   async #follow(before: FailureRecords): Promise<void> {
     if (!(await this.#awaitFailover())) return;
     if (this.#ping) await this.#measurePing(this.#ping);
-    await this.#until(() => this.#pendingRecovery(before));
+    await this.#awaitRecovery(before);
     // The failure records of a lost guest are evidence.
     if (this.#hasLoss()) return;
     await cleanUp(this.#plan, before);
     // The cleanup makes Pacemaker probe the instances, and status does not see them meanwhile.
     await sleep(limits.tick_ms);
-    await this.#until(() => this.#pendingRecovery(before));
+    await this.#awaitRecovery(before);
   }
 
   /** Queries only the relays, because cluster queries would compete with the failover. */
@@ -146,9 +155,10 @@ export class DrillRun {
     try {
       await this.#until(async () => {
         await this.#observe();
-        return this.#plan.vms
+        const lines = this.#plan.vms
           .filter(({ resource }) => this.#observations.get(resource)?.gap_ms === null)
           .map(({ resource, survivor }) => `${resource}: waiting for the guest to continue on ${survivor}`);
+        return { lines };
       });
       return !this.#hasLoss();
     } catch (error) {
@@ -168,8 +178,17 @@ export class DrillRun {
     this.#note([failure]);
   }
 
+  /** At first, status gives the drill's own fault as the reason. Only a recovery that takes long shows the reasons. */
+  async #awaitRecovery(before: FailureRecords): Promise<void> {
+    const quiet_until_ms = monotonic() + limits.drill_quiet_ms;
+    await this.#until(async () => {
+      const pending = await this.#pendingRecovery(before);
+      return monotonic() < quiet_until_ms ? pending : { lines: pending.lines };
+    });
+  }
+
   /** What remains until all VMs are protected and Pacemaker has recovered the killed instance. */
-  async #pendingRecovery(before: FailureRecords): Promise<string[]> {
+  async #pendingRecovery(before: FailureRecords): Promise<Pending> {
     const { resource, fence, target, vms } = this.#plan;
     await this.#observe();
     const overview = await readOverview(this.#options.env);
@@ -180,19 +199,20 @@ export class DrillRun {
     // A fail count that reaches migration-threshold keeps the instance from starting again.
     if (!fence && isRecovered && killed?.status === 'not running') await cleanUp(this.#plan, before);
     const unprotected = obstacles({ ...overview, vms: affected }, true);
-    if (unprotected.length > 0) return unprotected;
+    if (unprotected.length > 0)
+      return { lines: unprotected, shown: describeRecovery(affected, this.#observations) };
     const isSettled = isRecovered && [...this.#observations.values()].every(isOver);
-    return isSettled ? [] : ['waiting for Pacemaker to finish'];
+    return { lines: isSettled ? [] : [FINISHING] };
   }
 
   /** Polls until nothing is pending or a guest is lost. @throws at the timeout and after an interrupt */
-  async #until(pending: () => Promise<readonly string[]>): Promise<void> {
+  async #until(pending: () => Promise<Pending>): Promise<void> {
     for (;;) {
-      const lines = await pending();
+      const { lines, shown = lines } = await pending();
       if (lines.length === 0 || this.#hasLoss()) return;
       // An interrupt also ends the cluster tools, so their results mean nothing.
       this.#options.signal.throwIfAborted();
-      this.#note(lines);
+      this.#note(lines, shown);
       this.#checkTime();
       await sleep(limits.tick_ms);
     }
@@ -226,10 +246,11 @@ export class DrillRun {
     for (const [resource, seen] of Object.entries(ok)) this.#observations.set(resource, seen);
   }
 
-  #note(lines: readonly string[]): void {
+  #note(lines: readonly string[], shown = lines): void {
     const elapsed_s = Math.floor((monotonic() - this.#began_ms) / 1000);
-    for (const line of lines.filter((one) => !this.#pending.includes(one)))
+    for (const line of shown.filter((one) => !this.#shown.includes(one)))
       show(`[${elapsed_s} s] ${printable(line)}\n`);
+    this.#shown = shown;
     this.#pending = lines;
   }
 

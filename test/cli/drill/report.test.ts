@@ -1,7 +1,13 @@
 import { expect, test } from 'vitest';
 import { NOTHING_OBSERVED, type Observation } from '../../../src/cli/drill/observation.js';
 import type { Plan } from '../../../src/cli/drill/plan.js';
-import { describePlan, describeReport, reportOf, type Findings } from '../../../src/cli/drill/report.js';
+import {
+  describePlan,
+  describeRecovery,
+  describeReport,
+  reportOf,
+  type Findings,
+} from '../../../src/cli/drill/report.js';
 
 const PLAN: Plan = {
   ...{ resource: 'vm1', fence: true, target: 'n1', other_resources: ['ip'], online_nodes: [] },
@@ -23,6 +29,23 @@ function report(vm2: Observation, change: Partial<Findings> = {}) {
     ...change,
   });
 }
+
+test.for([
+  ['down', 'vm1_asyncmon_0 failed on n1', null, ['vm1: the guest runs; waiting for a new replica']],
+  ['unprotected', 'vm1_asyncmon_0 failed on n1', null, ['vm1: the guest runs; waiting for a new replica']],
+  ['syncing', 'the initial sync is at 70%', null, ['vm1: syncing: the initial sync is at 70%']],
+  ['unhealthy', 'the disk hangs', null, ['vm1: unhealthy: the disk hangs']],
+  ['unknown', 'n2 reports no state', 6400, ['waiting for Pacemaker to finish']],
+  ['protected', null, 6400, []],
+] as const)(
+  'the progress for the state %s omits the fault of the drill',
+  ([state, reason, unprotected_ms, lines]) => {
+    const observations = new Map([['vm1', { ...SURVIVED, unprotected_ms }]]);
+    expect(describeRecovery([{ resource: 'vm1', protection: { state, reason } }], observations)).toEqual(
+      lines,
+    );
+  },
+);
 
 test('the announcement names everything that a fencing affects', () => {
   expect(describePlan(PLAN).slice(1, -1)).toEqual([

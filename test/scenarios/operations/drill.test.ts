@@ -98,6 +98,7 @@ test("a kill on the primary keeps the connection, and removes only the drill's f
   expect(stdout).toMatch(
     new RegExp(`kept running on ${secondary}\\s+network gap .*\\s+ping gap .*\\s+unprotected `),
   );
+  expect(stdout).not.toMatch(/asyncmon|down: /);
   expect(exit_code).toBe(0);
   expect(await lab.node(primary).run(['kemari', 'status', '--check'])).not.toContain('last failure');
   await expectNoFailures(primary);
