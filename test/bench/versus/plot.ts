@@ -1,55 +1,77 @@
-// Draws each contender's rate as a share of the unprotected rate, with the range over the rounds.
-import { svgDocument, text } from '../report/svg.js';
-import { LABELS, REMUS_NOTE, ratioOf, type Comparison, type Contender } from './comparison.js';
+// Draws one panel for each load, with the rates as shares of the unprotected rate. The table has the other contenders.
+import { svgDocument, text, WIDTH } from '../report/svg.js';
+import { COLO_TIMEOUTS_MS, REMUS_NOTE, ratioOf, type Comparison, type Contender } from './comparison.js';
 import { contendersOf, formatPercent } from './table.js';
 
-const LEFT = 340;
-/** The length of a bar at 100%. Longer bars end at `LONGEST`. */
-const FULL = 380;
-const LONGEST = 1.2;
-const ROW = 17;
-const GAP = 12;
-const TOP = 56;
-const COLOURS: Readonly<Record<Contender, string>> = {
-  plain: '#000000',
-  kemari: '#0b62a4',
-  'kemari-1gbit': '#7ab4de',
-  'kemari-compare': '#1b8a5a',
-  colo: '#d9730d',
-  'colo-10ms': '#f5bd7a',
-  'remus-policy': '#707070',
-  'remus-policy-1gbit': '#b8b8b8',
-};
+interface Bar {
+  readonly label: string;
+  readonly colour: string;
+  /** The bar shows the fastest of them. */
+  readonly contenders: readonly Contender[];
+}
 
-const xOf = (share: number): number => Math.round(LEFT + Math.min(share, LONGEST) * FULL);
+const BARS: readonly Bar[] = [
+  { label: 'Kemari', colour: '#2f80c3', contenders: ['kemari'] },
+  { label: 'Kemari, compare', colour: '#9cc8e8', contenders: ['kemari-compare'] },
+  { label: 'COLO', colour: '#ee9a44', contenders: ['colo', 'colo-10ms'] },
+  { label: "Remus's policy", colour: '#a8a8a8', contenders: ['remus-policy'] },
+];
+const COLUMNS = 2;
+const MARGIN = 16;
+const TOP = 62;
+/** Where the bars of a panel begin, and their length at 100%. A longer bar ends there too. */
+const LEFT = 160;
+const FULL = 230;
+const ROW = 20;
+const HEADING = 22;
+const AXIS = 30;
 
-function bar(comparison: Comparison, name: Contender, y: number): string {
-  const label = text(LEFT - 8, y + 12, LABELS[name], ' text-anchor="end"');
-  const ratio = ratioOf(comparison, name, 'plain');
-  if (!ratio) return label + text(LEFT + 6, y + 12, name in comparison.errors ? 'failed' : 'not measured');
+const xOf = (share: number): number => Math.round(LEFT + Math.min(share, 1) * FULL);
+
+function bar(comparison: Comparison, { label, colour, contenders }: Bar, y: number): string {
+  const [ratio] = contenders
+    .flatMap((name) => ratioOf(comparison, name, 'plain') ?? [])
+    .sort((a, b) => b.median - a.median);
+  const name = text(0, y + 14, label);
+  const hasFailed = contenders.some((one) => one in comparison.errors);
+  if (!ratio) return name + text(LEFT + 6, y + 14, hasFailed ? 'failed' : 'not measured');
   return [
-    label,
-    `<rect x="${LEFT}" y="${y + 1}" width="${Math.max(1, xOf(ratio.median) - LEFT)}" height="14" fill="${COLOURS[name]}"/>`,
-    `<path d="M${xOf(ratio.least)} ${y + 8}H${xOf(ratio.most)}" stroke="black"/>`,
-    text(xOf(ratio.most) + 6, y + 12, formatPercent(ratio.median)),
+    name,
+    text(LEFT - 8, y + 14, formatPercent(ratio.median), ' text-anchor="end"'),
+    `<rect x="${LEFT}" y="${y + 2}" width="${Math.max(1, xOf(ratio.median) - LEFT)}" height="${ROW - 4}" fill="${colour}"/>`,
+    `<path d="M${xOf(ratio.least)} ${y + ROW / 2}H${xOf(ratio.most)}" stroke="black"/>`,
   ].join('');
 }
 
+function panel(comparison: Comparison, bars: readonly Bar[]): string[] {
+  const bottom = HEADING + bars.length * ROW;
+  return [
+    text(0, 14, comparison.title, ' font-weight="bold"'),
+    ...[0, 0.5, 1].map(
+      (share) =>
+        `<path d="M${xOf(share)} ${HEADING}V${bottom}" stroke="#ccc"/>` +
+        text(xOf(share), bottom + 13, `${share * 100}%`, ' text-anchor="middle" font-size="10" fill="#666"'),
+    ),
+    ...bars.map((one, row) => bar(comparison, one, HEADING + row * ROW)),
+  ];
+}
+
 /** An SVG document. It omits downtimes. */
-export function plotComparisons(comparisons: readonly Comparison[], title: string): string {
+export function plotComparisons(comparisons: readonly Comparison[], conditions: string): string {
   const rates = comparisons.filter(({ unit }) => unit !== 'ms');
-  const names = contendersOf(rates).filter((name) => name !== 'plain');
-  const step = names.length * ROW + GAP;
-  const bottom = TOP + rates.length * step;
-  const height = bottom + 44;
-  return svgDocument(title, height, [
-    `<path d="M${xOf(1)} ${TOP - 4}V${bottom}" stroke="black" stroke-dasharray="4 3"/>`,
-    text(xOf(1), TOP - 10, 'unprotected rate', ' text-anchor="middle"'),
-    ...rates.flatMap((comparison, group) => [
-      text(16, TOP + group * step + 12, comparison.title, ' font-weight="bold"'),
-      ...names.map((name, row) => bar(comparison, name, TOP + group * step + row * ROW)),
+  const bars = BARS.filter(({ contenders }) => contendersOf(rates).some((name) => contenders.includes(name)));
+  const step = HEADING + bars.length * ROW + AXIS;
+  const bottom = TOP + Math.ceil(rates.length / COLUMNS) * step;
+  const timeouts = Object.values(COLO_TIMEOUTS_MS).join(' and ');
+  return svgDocument("Rate as a share of the unprotected guest's rate (more is better)", bottom + 54, [
+    text(MARGIN, 44, conditions, ' fill="#666"'),
+    ...rates.flatMap((comparison, at) => [
+      `<g transform="translate(${MARGIN + ((at % COLUMNS) * WIDTH) / COLUMNS} ${TOP + Math.floor(at / COLUMNS) * step})">`,
+      ...panel(comparison, bars),
+      '</g>',
     ]),
-    text(16, bottom + 14, 'A bar shows the median, and a line shows the range over the rounds.'),
-    text(16, bottom + 30, REMUS_NOTE),
+    text(MARGIN, bottom + 10, 'A bar shows the median, and a line shows the range over the rounds.'),
+    text(MARGIN, bottom + 26, `COLO uses the faster of two compare timeouts, ${timeouts} ms.`),
+    text(MARGIN, bottom + 42, REMUS_NOTE),
   ]);
 }

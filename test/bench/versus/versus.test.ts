@@ -123,12 +123,17 @@ test('the table shows shares, failures and the wins of peers', () => {
   ]);
 });
 
-test('the plot has one bar per measured rate', () => {
+test('the plot shows the main contenders', () => {
   const picture = plotComparisons([ECHO, SET, MOVE], 'a < b');
-  expect(picture.match(/<rect x=/g)).toHaveLength(5);
+  expect(picture.match(/<rect x=/g)).toHaveLength(4);
   expect(picture).toContain('>failed<');
   expect(picture).toContain('a &lt; b');
   expect(picture).not.toMatch(/NaN|undefined|Move/);
+});
+
+test('the plot shows COLO with its faster timeout', () => {
+  const picture = plotComparisons([{ ...ECHO, rounds: { ...ECHO.rounds, 'colo-10ms': [700, 1400] } }], '');
+  expect(picture).toMatch(/>COLO<\/text><text [^>]*>70%</);
 });
 
 describe('the COLO command line', () => {
