@@ -15,6 +15,7 @@ function filesIn(directory: string): string[] {
 }
 
 const manual = filesIn('docs').filter((path) => path.endsWith('.md'));
+const guide = manual.filter((path) => dirname(path) === 'docs');
 const pages = ['README.md', 'CONTRIBUTING.md', 'test/README.md', 'test/bench/README.md', ...manual];
 
 /** The text of a page without its code blocks. */
@@ -44,9 +45,18 @@ test.each(pages)('relative links in %s resolve', (page) => {
   expect(broken).toEqual([]);
 });
 
-test.each(['README.md', 'docs/README.md'])('%s links to every page of the manual', (page) => {
+test.each([
+  ['README.md', 'guide', guide],
+  ['docs/README.md', 'manual', manual],
+])('%s links to every page of the %s', (page, _part, expected) => {
   const listed = [page, ...relativeLinks(page).map((link) => join(dirname(page), link))];
-  expect(listed).toEqual(expect.arrayContaining(manual));
+  expect(listed).toEqual(expect.arrayContaining(expected));
+});
+
+test('the guide has at most 30,000 words', () => {
+  // Counts as `wc -w docs/*.md` does, so samples and tables count too.
+  const words = guide.flatMap((page) => read(page).match(/\S+/g) ?? []);
+  expect(words.length, 'move limits, formats and rare cases to docs/reference').toBeLessThanOrEqual(30_000);
 });
 
 test('source paths in the manual exist', () => {
@@ -61,17 +71,20 @@ const sources = [...filesIn('src'), ...filesIn('native/src')]
   .concat('test/runner/requirements.sh')
   .map(code);
 
-test('messages in the troubleshooting tables exist in the source', () => {
-  const messages = captures(read('docs/troubleshooting.md'), /^ *\| Message \|.*\n((?: *\|.*\n)+)/gm)
-    .flatMap((table) => captures(table, /^ *\|([^|]+)\|/gm))
-    .flatMap((firstCell) => captures(firstCell, /`([^`]+)`/g));
-  const missing = messages.filter((message) => {
-    const fixedParts = message.split('…').map((part) => part.trim());
-    return !sources.some((source) => fixedParts.every((part) => source.includes(part)));
-  });
-  expect(messages).not.toEqual([]);
-  expect(missing).toEqual([]);
-});
+test.each(['docs/troubleshooting.md', 'docs/reference/messages.md'])(
+  'the messages in %s exist in the source',
+  (page) => {
+    const messages = captures(read(page), /^ *\| Message \|.*\n((?: *\|.*\n)+)/gm)
+      .flatMap((table) => captures(table, /^ *\|([^|]+)\|/gm))
+      .flatMap((firstCell) => captures(firstCell, /`([^`]+)`/g));
+    const missing = messages.filter((message) => {
+      const fixedParts = message.split('…').map((part) => part.trim());
+      return !sources.some((source) => fixedParts.every((part) => source.includes(part)));
+    });
+    expect(messages).not.toEqual([]);
+    expect(missing).toEqual([]);
+  },
+);
 
 test('the pages and sections that messages cite exist', () => {
   const citations = sources.flatMap((source) => [
@@ -85,7 +98,17 @@ test('the pages and sections that messages cite exist', () => {
   expect(broken.map(([citation]) => citation)).toEqual([]);
 });
 
-test('the operations page links to a description of every command', () => {
+test('the pages that comments and scripts cite exist', () => {
+  const citing = ['src', 'ocf', 'packaging']
+    .flatMap(filesIn)
+    .filter((path) => /\.(?:ts|rs|sh|mjs)$/.test(path));
+  const cited = citing.flatMap((path) => captures(read(path), /\b(docs\/[\w/-]+\.md)/g));
+  expect(cited.filter((page) => !exists(page))).toEqual([]);
+});
+
+test('the command reference links to a description of every command', () => {
   const names = groups.flatMap(({ commands }) => commands.map(({ name }) => name));
-  expect(captures(read('docs/operations.md'), /\[`([a-z-]+)`\]\(/g)).toEqual(expect.arrayContaining(names));
+  expect(captures(read('docs/reference/commands.md'), /\[`([a-z-]+)`\]\(/g)).toEqual(
+    expect.arrayContaining(names),
+  );
 });

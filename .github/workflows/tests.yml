@@ -1,4 +1,4 @@
-# test/runner/ci.sh has the steps, and docs/internals/contributing.md describes them.
+# test/runner/ci.sh has the steps, and test/README.md describes them.
 name: Tests
 
 on:

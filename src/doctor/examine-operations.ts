@@ -9,7 +9,7 @@ type Problem = Omit<Finding, 'about'>;
 /** The check level at which the agent runs `monitor_scripts`. */
 const SCRIPT_LEVEL = 20;
 const TIMED = ['start', 'stop', 'promote', 'demote'];
-/** What an operation needs for a small guest, and for each GiB of guest RAM. docs/sizing.md has the measurements. */
+/** What an operation needs for a small guest, and for each GiB of guest RAM. docs/reference/measurements.md has the measurements. */
 const BASE_S = 20;
 const SECONDS_PER_GIB: Readonly<Record<string, number>> = { start: 1, stop: 0.5, promote: 0.25, demote: 0.5 };
 /** Below this size, the guest's own behaviour decides which timeouts it needs. */

@@ -1,4 +1,4 @@
-/** The limits of one libvirt connection. docs/virsh.md states those that a client can reach. */
+/** The limits of one libvirt connection. docs/reference/libvirt.md states those that a client can reach. */
 export const libvirtLimits = {
   /** One packet from the client. A longer one closes the connection. */
   packet_bytes: 1024 * 1024,

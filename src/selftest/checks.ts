@@ -4,7 +4,7 @@ export const FAULTS = ['no-preload', 'missed-page', 'lost-interrupt', 'early-out
 export type Fault = (typeof FAULTS)[number];
 
 const REPORT = 'report the output of kemari selftest --json';
-const OTHER_QEMU = `install a QEMU from "Supported hosts" in docs/installation.md, and ${REPORT}`;
+const OTHER_QEMU = `install a QEMU from "Supported hosts" in docs/reference/hosts.md, and ${REPORT}`;
 const OTHER_HOST = `return to a QEMU and a kernel that have passed, and ${REPORT}`;
 const OTHER_TRACKER = `run kemari selftest --tracker compare; if that passes, set the parameter tracker=compare and ${REPORT}`;
 

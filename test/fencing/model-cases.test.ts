@@ -1,5 +1,5 @@
 // Replays the decisions of the cluster model through src/fencing. A failure means that the model has checked other rules
-// than the supervisor applies. docs/internals/contributing.md describes how to update the case files.
+// than the supervisor applies. test/README.md describes how to update the case files.
 import { expect, test } from 'vitest';
 import { decide, type Decision } from '../../src/fencing/decide.js';
 import { clearColdStart, clearHotPromotion } from '../../src/fencing/promotion/clearance.js';

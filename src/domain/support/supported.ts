@@ -8,7 +8,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
   {
     xml: '`<domain type>`',
     details:
-      '`kvm` uses KVM where it works, and emulation elsewhere. `qemu` always uses emulation. `xen` runs an HVM guest on Xen, with [fewer settings](../xen.md#domain-xml).',
+      '`kvm` uses KVM where it works, and emulation elsewhere. `qemu` always uses emulation. `xen` runs an HVM guest on Xen, with [fewer settings](xen.md#domain-xml).',
   },
   {
     xml: '`<name>`, `<uuid>`',
@@ -17,7 +17,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
   {
     xml: '`<memory>`',
     details:
-      '16 MiB to 1 TiB, rounded up to whole MiB. For `dumpCore`, see [Host tuning](../sizing.md#host-tuning).',
+      '16 MiB to 1 TiB, rounded up to whole MiB. For `dumpCore`, see [Host tuning](hosts.md#host-tuning).',
   },
   {
     xml: '`<vcpu>`',
@@ -26,7 +26,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
   {
     xml: '`<cputune>`, `<vcpu cpuset>`, `<numatune><memory>`, `<memoryBacking><locked>`',
     details:
-      '`vcpupin`, `emulatorpin`, `vcpusched`, `emulatorsched` and `shares`. See [Host tuning](../sizing.md#host-tuning).',
+      '`vcpupin`, `emulatorpin`, `vcpusched`, `emulatorsched` and `shares`. See [Host tuning](hosts.md#host-tuning).',
   },
   {
     xml: '`<cpu>`',
@@ -91,7 +91,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
   {
     xml: '`<disk>`',
     details:
-      'Up to 16 raw or qcow2 disks on virtio, virtio-scsi, SATA or IDE, or read-only on USB. The source is a file, a block device, an NBD export, or an [RBD image or iSCSI unit](../storage.md#iscsi-and-ceph-rbd) with `<auth>`. [LUKS](../storage.md#encrypted-disks) `<encryption>`. `<readonly>`, `<serial>`, `<wwn>`, `<vendor>`, `<product>` and `<blockio>`. [`discard`](../storage.md#discards). `error_policy` and `rerror_policy`; see [Storage failures](../storage.md#storage-failures).',
+      'Up to 16 raw or qcow2 disks on virtio, virtio-scsi, SATA or IDE, or read-only on USB. The source is a file, a block device, an NBD export, or an [RBD image or iSCSI unit](../storage.md#iscsi-and-ceph-rbd) with `<auth>`. [LUKS](../storage.md#encrypted-disks) `<encryption>`. `<readonly>`, `<serial>`, `<wwn>`, `<vendor>`, `<product>` and `<blockio>`. [`discard`](disks.md#discards). `error_policy` and `rerror_policy`; see [Storage failures](disks.md#storage-failures).',
   },
   {
     xml: "`<disk device='cdrom'>`",

@@ -1,4 +1,4 @@
-// The durations that grow with guest RAM, at 1, 4 and 8 GiB. docs/sizing.md derives the operation timeouts from them.
+// The durations that grow with guest RAM, at 1, 4 and 8 GiB. docs/reference/resource.md derives the operation timeouts from them.
 import { monotonic } from '../../../src/common/clock.js';
 import type { StandaloneBenchmark } from '../measures/benchmark.js';
 import { BenchEngine } from '../testbed/engine.js';

@@ -45,7 +45,7 @@ export async function pcs(context: AdminContext, line: string, ...words: readonl
   return run(context, 'pcs', ...line.split(' '), ...words);
 }
 
-/** Pacemaker 2.1.7 and later demote an instance at the first parameter change after a probe; see docs/limitations.md. */
+/** Pacemaker 2.1.7 and later demote an instance at the first parameter change after a probe; see docs/reference/resource.md. */
 export async function demotesOnUpdate({ guest: { lab, resource }, shell }: AdminContext): Promise<boolean> {
   if (lab.settings.debian === undefined) return false;
   const probe = `//lrm_rsc_op[@id='${resource}_last_failure_0' and @operation='monitor' and @interval='0']`;

@@ -85,5 +85,5 @@ test('without a witness, both VMs resume after the fencing, and the rebooted nod
 });
 
 test('the command is the short form', () => {
-  expect(command).toBe('pcs resource create vm1 ocf:kemari:vm promotable');
+  expect(command).toBe('pcs resource create vm1 ocf:kemari:vm disk_mode=replicated promotable');
 });

@@ -1,4 +1,4 @@
-// Installs a system from a CD into a protected VM with a blank disk, as docs/drives.md describes.
+// Installs a system from a CD into a protected VM with a blank disk, as docs/changes.md describes.
 import { beforeAll, expect, test } from 'vitest';
 import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
 import { createCommand } from '../../lab/kemari/resource.js';

@@ -35,7 +35,7 @@ test('a rolling downgrade of a tuned pair to 0.4.0 keeps the guest running and p
     await run(`pcs resource update ${RESOURCE} max_delay=2s`);
     await guest.armed();
 
-    // The steps of "Downgrade to release 0.4.0" in docs/upgrading.md.
+    // The steps of "Downgrade to release 0.4.0" in docs/reference/older-releases.md.
     await run(`crm_resource --resource ${RESOURCE} --meta --force --delete-parameter requires`);
     await run(`crm_resource --resource ${RESOURCE} --force --delete-parameter failover_journal_mib`);
     await run(`crm_resource --resource ${RESOURCE} --force --delete-parameter max_delay`);
