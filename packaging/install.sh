@@ -128,6 +128,10 @@ copy_folder "$dist/notices" "$destdir$doc/notices"
 [[ -d $dist/notices ]] || echo "warning: the license notices were not installed: run 'npm run build' first" >&2
 # Keep the source layout: messages cite docs/troubleshooting.md, and the pages link to the examples.
 for folder in docs ocf/examples; do copy_folder "$here/../$folder" "$destdir$doc/$folder"; done
+# The manual links to these two pages for the test harnesses and the methods of the measurements.
+for page in test/README.md test/bench/README.md; do
+  [[ ! -f $here/../$page ]] || install -D -m 0644 "$here/../$page" "$destdir$doc/$page"
+done
 [[ -d $here/../docs ]] ||
   echo "warning: the manual was not installed: copy docs/ and ocf/ next to packaging/ and run this again" >&2
 echo "installed ocf:kemari:vm and $command"

@@ -40,10 +40,13 @@ test('installation is idempotent, and uninstalling removes all files', async () 
   const manual = ['docs', 'ocf/examples'];
   for (const folder of manual)
     await cp(join(packaging, '..', folder), join(install, '../..', folder), { recursive: true });
+  const methods = 'test/bench/README.md';
+  await cp(join(packaging, '..', methods), join(install, '../..', methods));
   for (let time = 0; time < 2; time += 1) await execa('bash', [install, '--destdir', destdir]);
+  expect((await lstat(join(destdir, 'usr/share/doc/kemari', methods))).isFile()).toBe(true);
   for (const folder of manual)
-    expect(await readdir(join(destdir, 'usr/share/doc/kemari', folder))).toEqual(
-      await readdir(join(packaging, '..', folder)),
+    expect(await readdir(join(destdir, 'usr/share/doc/kemari', folder), { recursive: true })).toEqual(
+      await readdir(join(packaging, '..', folder), { recursive: true }),
     );
   expect((await readdir(join(destdir, 'usr/lib/kemari'))).sort()).toEqual(
     [...FILES, 'libvirt-server'].sort(),

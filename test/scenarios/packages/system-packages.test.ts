@@ -68,6 +68,8 @@ test('both packages contain the same programs, pages and settings, and require t
     '/usr/share/bash-completion/completions/kemari',
     '/usr/share/doc/kemari/docs/README.md',
     '/usr/share/doc/kemari/docs/troubleshooting.md',
+    '/usr/share/doc/kemari/docs/reference/messages.md',
+    '/usr/share/doc/kemari/test/bench/README.md',
     '/usr/share/doc/kemari/notices/crates.txt',
     '/usr/share/doc/kemari/notices/npm.txt',
     '/etc/logrotate.d/kemari',
