@@ -2,6 +2,9 @@
  * The engine's calls to Xen. libxenctrl and libxenguest change their ABI with each Xen release, so each distribution builds
  * this file against its own Xen. It makes no decisions. native/src/sys/xen/library.rs declares the same interface.
  *
+ * The library has its own package, so that KVM users do not need Xen. A helper process would add wake-ups to each pause, and raw
+ * hypercalls would need a table of interface versions.
+ *
  * A function returns 0 or a count on success, and a negative errno on failure.
  */
 #define __XEN_TOOLS__ 1

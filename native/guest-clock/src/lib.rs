@@ -16,6 +16,9 @@
 //!
 //! [`ClockCorrector`] implements the arithmetic. [`Page`] holds the clock, network and vCPU state that the engine shares with
 //! the library.
+//!
+//! The correction runs inside QEMU. If the engine froze the clock instead, that would affect running vCPUs, leave the TSC behind
+//! and add an error at every pause.
 
 mod corrector;
 mod page;

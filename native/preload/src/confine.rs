@@ -2,6 +2,10 @@
 //!
 //! A thread waits for the engine's request on an inherited socket. The request is one byte: 1 also removes access to
 //! files and the network, 0 keeps it. The reply is one byte: 0, or the errno of the step that failed.
+//!
+//! A QEMU that started as another user could not open root's images, backing files or firmware, and Kemari does not change the
+//! owner of a user's files. QEMU's own `-runas` would clear the parent-death signal, and `qemu-storage-daemon` has no such
+//! option. The user ID derives from the PID, so it needs no account or allocation table.
 
 mod network;
 

@@ -1,4 +1,7 @@
 //! Adapts QEMU's KVM requests to frequent, short pauses. QEMU treats every resume like the end of a migration.
+//!
+//! The library hides the capability for coalesced I/O. Otherwise a replica's CPU could be past writes that its devices never
+//! received.
 
 mod events;
 mod kvmclock;

@@ -3,6 +3,9 @@
 //! QEMU can map guest RAM from a file, but it allocates video memory as private anonymous memory. This module redirects that
 //! mapping to the engine's file. It is the only anonymous fixed-address mapping of this length (`qemu_ram_mmap()`,
 //! util/mmap-alloc.c). The engine verifies the mapping afterwards.
+//!
+//! The engine tracks this memory like other pages. That works for VGA, because only vCPUs write to its memory. Other cards have
+//! memory that the engine does not replicate.
 
 use std::ffi::c_int;
 use std::sync::Mutex;

@@ -3,6 +3,10 @@
 //! A digest is 64 bits of POLYVAL (RFC 8452) under a random key. The difference of two digests is a polynomial of degree 16 in
 //! that key. Any two different blocks therefore collide for at most one key in 2^60, even if a client chose them. Neither the key nor a
 //! digest leaves this process. The scrub does not use them.
+//!
+//! Digests replace a second copy of RAM, because no cache holds a whole buffer pool. A guest that rewrites whole pages gains
+//! nothing from them, so it gets them only occasionally. The secondary verifies the base of every page that travels as blocks
+//! with another hash.
 
 use std::io;
 

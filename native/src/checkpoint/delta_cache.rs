@@ -3,6 +3,9 @@
 //! The primary updates the cache from each transaction before it starts the next. The secondary commits them in order, so it
 //! has every base that a transaction uses. A failed transaction closes the connection. Each connection starts with an empty
 //! cache.
+//!
+//! Deltas are always on. Comparing a page costs a fraction of encrypting, sending and receiving it, even on a fast link. A single
+//! epoch could not probe the saving either, because the cache needs many epochs to fill.
 
 use std::io;
 

@@ -7,6 +7,9 @@
 //! ```
 //! The engine's part of a pause ends when it releases QEMU. On a slow host, QEMU then takes a long time to resume, and the
 //! guest takes slow faults on the protected pages. A policy that ignored this recovery would leave the guest no useful time.
+//!
+//! `paused_max` therefore includes the recovery. The guest's faults are not observable, so the engine estimates them from the
+//! time of its fault handler.
 
 use std::time::Duration;
 

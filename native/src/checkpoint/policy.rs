@@ -7,6 +7,10 @@
 //!
 //! Every mode limits an epoch's run time and dirty pages. The clock and dirty-page scans determine when a limit is reached.
 //! Estimates only bring a checkpoint forward. A guest that reaches a limit stays paused until a checkpoint is possible.
+//!
+//! `paused_max` yields to these limits and to auto-converge. `epoch_age` counts run time, so a long pause does not shorten the
+//! next epoch. Counting dirty pages costs a scan, so the engine counts only in epochs longer than a few milliseconds. The wait
+//! for a burst lasts at most twice the cost of a checkpoint.
 
 use std::time::{Duration, Instant};
 

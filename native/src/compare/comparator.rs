@@ -2,6 +2,9 @@
 //!
 //! A candidate matches if the follower has sent the same bytes at the same sequence numbers, and has acknowledged at least as
 //! much. A client that receives it can then continue its connection with the follower. Candidates match in order.
+//!
+//! Each new connection forces a checkpoint, because the two guests choose different initial sequence numbers. QEMU's COLO
+//! rewrites them, but that rewriting would have to continue after a failover for as long as the connection lasts.
 
 use std::collections::{HashMap, VecDeque};
 

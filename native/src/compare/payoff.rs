@@ -3,6 +3,9 @@
 //! The pair has a credit, whose unit is the time of one ordinary checkpoint. A packet that matches within that time earns one unit.
 //! A longer wait for the follower costs its length, and a forced checkpoint costs [`ROLLBACK_COST`]. Without credit, the pair falls
 //! back to checkpoints, and tries again after a delay that doubles each time.
+//!
+//! That unit suits both KVM and TCG, whose rollbacks differ widely. Packets that wait together are charged once, so that one
+//! rollback does not count for every connection.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,11 @@
 //! Guest disks. Like network output, disk writes are buffered until the secondary acknowledges their checkpoint.
+//!
+//! A write completes before its checkpoint. QEMU drains disk I/O when it stops the guest, so a completion that waited for the ack
+//! would deadlock. Worker threads serve the requests, which must not wait for the data thread.
+//!
+//! The secondary opens a shared disk only at its promotion, because data or qcow2 metadata that it had cached earlier would be
+//! stale. Until then, it reads only an image's header or one block of a device, and bypasses the cache. On NFS, `delegation` also
+//! opens the image briefly.
 
 mod access;
 mod backend;

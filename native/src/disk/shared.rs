@@ -1,4 +1,8 @@
 //! Disk state shared by the NBD workers, the data thread and the writeback thread.
+//!
+//! A flush that follows a flush is dropped. Once the guest has written to a disk, QEMU flushes that disk at every pause. Each
+//! reply would otherwise wait for a flush on both nodes, and no epochs could overlap. One such flush still passes every 5 s,
+//! because it reveals a dead or hung disk before the guest needs that disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -3,6 +3,9 @@
 //! A checkpoint needs about a dozen thread wake-ups, and leaving a deep idle state takes longer than the work itself.
 //! The engine therefore requests a low wake-up latency from the kernel. It withdraws the request at low rates to save
 //! power.
+//!
+//! For the same reason, a busy engine runs on other CPUs than QEMU. It sleeps instead of yielding, because a yielding thread
+//! makes its CPU look busy to the scheduler.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! The assumptions of docs/qemu.md that one idle guest can show. `checkpoints.rs` covers those that need a load.
+//! The assumptions of docs/internals/qemu.md that one idle guest can show. `checkpoints.rs` covers those that need a load.
 
 use std::fs;
 use std::ops::Range;

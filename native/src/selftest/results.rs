@@ -12,7 +12,7 @@ use crate::report::chain;
 /// One property of the host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
-#[expect(missing_docs, reason = "docs/selftest.md describes them")]
+#[expect(missing_docs, reason = "docs/reference/selftest.md describes them")]
 pub enum Check {
     Start,
     Preload,

@@ -89,7 +89,7 @@ pub struct Filter {
     pub gateway_mac: Vec<String>,
 }
 
-/// The filters that drop something. docs/networking.md describes them.
+/// The filters that drop something. docs/reference/network.md describes them.
 #[expect(missing_docs, reason = "the names are libvirt's")]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -2,6 +2,9 @@
 //!
 //! The calling thread is a member of their pool. It takes back the work of a helper that has not started, so it never
 //! waits for a wake-up on a busy host.
+//!
+//! The helpers share a large scan, the protection of many runs of pages, and their copy unless it completes a pre-copy. The
+//! trackers `kvm-log` and `compare` use no helpers.
 
 use std::cell::{Cell, OnceCell};
 use std::sync::{Mutex, PoisonError};

@@ -3,6 +3,9 @@
 //! Only the attributes below are parsed, so a device of an unknown kind cannot make the list fail.
 //!
 //! Source: rtnetlink(7), `RTM_GETLINK`, and `include/uapi/linux/if_link.h`.
+//!
+//! The engine does not run `ip` for this list. Some builds of `ip` crash on the details of a single device, so an unrelated
+//! device could prevent a start or a repair.
 
 use std::io;
 

@@ -1,4 +1,4 @@
-//! Enforces the engine's layers. See docs/architecture.md.
+//! Enforces the engine's layers. See docs/internals/architecture.md.
 
 mod imports;
 mod roles;

@@ -2,6 +2,8 @@
 //!
 //! QEMU writes the PIT's state back at every resume (hw/i386/kvm/i8254.c). KVM then restarts the period and discards pending
 //! ticks. If checkpoints are closer than the period, the guest never receives a tick.
+//!
+//! A userspace PIT (`kernel-irqchip=split`) would change the device state, so running guests could not move to a new release.
 
 use std::ffi::c_int;
 

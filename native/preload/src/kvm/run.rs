@@ -2,6 +2,8 @@
 //!
 //! QEMU's run state can miss such an error. The vCPU thread only requests a stop, and a resume discards a pending request
 //! (`vm_prepare_start`, softmmu/cpus.c). The resume at the end of a checkpoint can therefore let the broken guest run on.
+//!
+//! The engine commits no state after such an error, so a protected guest fails over.
 
 use std::cell::Cell;
 use std::ffi::c_int;

@@ -22,7 +22,7 @@ pub enum Role {
     Secondary,
 }
 
-/// State of an engine; docs/operations.md has the table.
+/// State of an engine; docs/README.md has the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum State {

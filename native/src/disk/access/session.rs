@@ -7,6 +7,9 @@
 //! newer data than the log, but the next log then has that write. Once no chunk is pending, the log alone therefore brings
 //! the copy to the last acknowledged checkpoint. For an unprotected guest, it brings the copy to the state after a power
 //! failure at that instant.
+//!
+//! A snapshot with copy-before-write would add a read to the guest's writes, and a slow target would have to stall the guest or
+//! fail the backup.
 
 use std::io;
 use std::ops::Range;

@@ -2,6 +2,9 @@
 //!
 //! QEMU's own throttling does not suit a protected guest. Each checkpoint drains the waiting requests, and QEMU still charges
 //! them. The debt would grow without a bound, and would stall the disk once the checkpoints end.
+//!
+//! A checkpoint completes the delayed requests. Holding them would enforce the limit, but would pause the guest and its network
+//! for as long as its queue takes.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};

@@ -12,6 +12,10 @@
 //! | A write fails and is not repeated | is dropped |
 //! | The engine releases an image file | is saved beside that file |
 //! | The guest boots | is loaded if the file is unchanged, the host has not rebooted, and the boot has the next generation |
+//!
+//! The record lives in memory on both nodes. One that survived a crash would need a flush before the guest's writes, also on
+//! shared disks. Only its backup holds the ID of an entry, so a failed or deleted backup needs no cleanup. The generation and the
+//! change time of a saved record expose other runs of the guest and other tools.
 
 pub(super) mod chunk_set;
 pub(super) mod file;

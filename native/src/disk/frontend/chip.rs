@@ -5,6 +5,9 @@
 //! A save likewise waits for the TPM. The engine therefore keeps an image of each chip in memory. While writes are held, they
 //! only change the image and never wait for room in the write buffer. The changed range joins the epoch as one write when the
 //! epoch is sealed.
+//!
+//! The flash is not replicated as RAM. A starting QEMU loads the chip from its file, so a standby QEMU would overwrite the
+//! running guest's variables if the chip were in the memfd.
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -1,6 +1,9 @@
 //! The disks as the follower of compare mode sees them: the local disk replicas, and its own writes in memory.
 //!
 //! A rollback discards those writes. Only [`Overlay::attach`], at a promotion, lets them reach the backends (I6).
+//!
+//! The overlay has the same limits as the primary's write buffer. The follower runs on for seconds after its primary fails, and
+//! its flushes cost nothing. A promotion must store them all before it releases output.
 
 use std::ops::Range;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};

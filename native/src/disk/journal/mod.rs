@@ -8,6 +8,10 @@
 //! ```
 //! The merge keeps the order of the guest's flushes. A shared disk is therefore always in a state that a power failure could
 //! have left.
+//!
+//! The journal takes all writes. Writing only outside the old primary's last epoch would not help a database, whose next commit
+//! goes to the same block. Two writers would also destroy a qcow2 image, even in different ranges. The journal is local, because
+//! a LUN or an RBD image has no place beside it.
 
 mod backing;
 mod error;

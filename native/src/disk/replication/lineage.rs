@@ -4,6 +4,9 @@
 //! the lineage on to its target. The lower half changes with each full resync.
 //!
 //! Releases 0.1.0 and 0.2.0 change the whole ID and use UUID version 4. An ID with a lineage has version 8.
+//!
+//! The guest owns every byte of its disk, so Kemari cannot label the disk itself. The replica ID needs no new frame or file
+//! version.
 
 use uuid::{Builder, Uuid, Version};
 

@@ -3,6 +3,9 @@
 //! All packets wait for the writeback of their epoch, and so does the next checkpoint. A guest whose writes and flushes
 //! complete at once could queue seconds of work for a slow disk. The limits delay the writer instead. They follow the measured
 //! time from an ack until both hosts have stored the epoch.
+//!
+//! A delayed request completes during the next pause, because QEMU drains its I/O there. The engine prefers to delay a flush,
+//! because a delayed write would add a flush to the epoch. The pause waits for a slow disk while that disk works on a request.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;

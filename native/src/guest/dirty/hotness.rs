@@ -9,6 +9,16 @@
 //! Every collection scans each hot chunk, at 0.2 us for the chunk and up to 3 us for each run of chunks. In a cold chunk,
 //! the first write to a page after a collection costs the guest 10 to 40 us. A hot chunk therefore pays if it gets one write in
 //! about a hundred collections. A transition costs as much as a few faults, outside the checkpoint pause.
+//!
+//! A scan of all page tables would take time in proportion to the size of RAM. Scanning only the hot chunks has these effects:
+//!
+//! - All chunks start cold, and the initial sync reveals the hot ones.
+//! - Chunks do not age while the fault handler is busy. A guest that queues for that thread writes too slowly to look hot.
+//! - A sequential writer gets a whole cold chunk with one fault. All its pages then count as dirty.
+//! - Each hot range is a mapping of its own, so `vm.max_map_count` limits their number. Larger chunks would need fewer mappings,
+//!   but every write fault would wait for a longer transition.
+//! - Each hot range has its own scan. One scan of all RAM is faster, but it would silently skip a range that has lost its
+//!   tracking.
 
 use std::ops::Range;
 

@@ -14,6 +14,10 @@
 //! During a hot/cold transition, neither userfaultfd covers the chunk for a few microseconds, so QEMU can write to it
 //! undetected. The tracker therefore copies the chunk before the transition and compares it afterwards. The copy is a valid
 //! reference, because every earlier write was tracked. No capture runs during a transition ([`super::ram_lock`]).
+//!
+//! The tracker thus reports every changed page, but may omit a write that changed nothing. A transition during a capture could
+//! capture a page wrongly if the guest changed it and changed it back. A scan that only counts an epoch's pages leaves them
+//! writable, because the guest would otherwise fault on them again.
 
 mod collection;
 mod transition;

@@ -12,6 +12,9 @@
 //!
 //! The reference is the content that the caller captured, not the content at the last collection. A page therefore counts as
 //! changed even if the guest reverts it after a capture.
+//!
+//! Linux before 6.7 has no `PAGEMAP_SCAN`, so all chunks stay cold there, and the working set avoids most of their faults. TCG
+//! with `PAGEMAP_SCAN` has no working set, because one call finds and protects all dirty pages of a range.
 
 use std::io;
 use std::ops::Range;

@@ -1,4 +1,7 @@
 //! Runs a guest in QEMU. Start reading at `process`, which implements [`Vm`](super::Vm).
+//!
+//! QEMU inherits the guest's RAM as a memfd, and QMP and the guest's network as socket pairs. No other process can connect to
+//! them, and no file needs cleanup.
 
 pub(super) mod agent_port;
 pub mod clock;

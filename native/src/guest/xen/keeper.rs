@@ -2,6 +2,8 @@
 //!
 //! xl would detach QEMU from the engine and choose its command line. The engine therefore names its own executable as the device
 //! model. That process reports the new domain to the engine, which starts the real QEMU. `xl destroy` ends it with SIGHUP.
+//!
+//! xl still builds the domain, because the engine would otherwise have to repeat much of libxl for each Xen release.
 
 use std::env;
 use std::io::{self, Write};

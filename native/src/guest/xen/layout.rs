@@ -6,6 +6,9 @@
 //! ```
 //! The windows depend only on the machine, so both hosts agree on them. A frame in a window may have no memory, and then reads as
 //! zeros. QEMU allocates video memory and option ROMs in the spare frames after RAM. It moves video memory to its PCI address.
+//!
+//! The firmware and QEMU change the memory map after the domain is built. The windows cover every frame that they can use, so the
+//! wire needs no table of frames.
 
 use std::ops::Range;
 

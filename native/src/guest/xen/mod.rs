@@ -6,6 +6,10 @@
 //! ```
 //! Xen owns the RAM, the vCPUs, the interrupt controllers and the timers. QEMU emulates the other devices, and is the same child
 //! process as in `guest::qemu`. The domain has no other back end, so it emits nothing without the engine.
+//!
+//! Two domains cannot share their memory, which rules out the test restore, role reversal and drive changes. A guest cannot have
+//! virtio-blk either. QEMU 10.0 aborts when it loads the state of that device under Xen, because it maps guest RAM from a
+//! coroutine.
 
 mod capture;
 mod device_model;

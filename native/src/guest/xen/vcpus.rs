@@ -6,6 +6,13 @@
 //! ```
 //! Xen saves no event channels, PV timers or grant tables, and only the guest can set them up again. hvmloader uses them too,
 //! but cannot suspend itself. The kind never goes back, because a reboot creates a new domain.
+//!
+//! The host suspends a plain guest instead of pausing it. A paused vCPU can have an I/O request in flight, which no saved state
+//! contains. A suspend waits for that request, and needs nothing from the guest.
+//!
+//! A guest with PV drivers that was saved without its cooperation resumes with dead timers. It still answers packets, so the
+//! tests check `sleep`. Only `nopv` hides Xen from Linux. The engine presses the ACPI power button for a shutdown, because Linux
+//! ignores suspend requests after a PV shutdown request.
 
 use std::time::{Duration, Instant};
 

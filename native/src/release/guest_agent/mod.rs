@@ -6,6 +6,10 @@
 //! ```
 //! A byte stream does not tolerate duplicates, so a failover repeats nothing. Requests bypass the packet stream and are not
 //! mirrored. Replayed replies are discarded, because the socket opens only after the promotion.
+//!
+//! Replies are packets of interface number 255, which gives them output commit. QEMU serves the port while the vCPUs are stopped,
+//! and that modifies guest RAM. The engine therefore discards unread input before the final checkpoint of a switchover. An epoch
+//! with agent output is never the final one.
 
 mod client;
 mod shutdown;

@@ -2,6 +2,9 @@
 //!
 //! A guest is idle if it has produced no output, no disk write and few dirty pages for `idle_epoch_age_ms`. No client
 //! waits for its checkpoints, so its epochs may last that long. Any activity restores the normal limits at once.
+//!
+//! The engine scans an idle guest only every 100 ms, so its first burst of writes can exceed `epoch_mib` by the writes of that
+//! time.
 
 use std::time::{Duration, Instant};
 

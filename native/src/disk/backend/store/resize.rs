@@ -1,5 +1,8 @@
 //! Changes the size of a store in two steps. [`Store::reserve`] prepares the storage, which the guest does not notice.
 //! [`Store::set_size`] then makes the new size valid.
+//!
+//! Both nodes zero the added range of a replicated disk before the guest sees it. A resync of that range would leave the
+//! secondary's copy inconsistent and the guest unprotected meanwhile.
 
 use std::fs::OpenOptions;
 use std::io;

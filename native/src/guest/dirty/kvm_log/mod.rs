@@ -12,6 +12,10 @@
 //!
 //! No source sees a write to a pinned page after its rearming. QEMU must therefore use neither `O_DIRECT` nor vhost, as with
 //! write protection.
+//!
+//! RHEL 9 needs this tracker. It needs two sources, because KVM's log omits QEMU's own writes, and QEMU uses the log of video
+//! memory for its display. It is not the default on other kernels: a scan takes time in proportion to RAM, and QEMU's reads fault
+//! too.
 
 mod library;
 mod minor_faults;

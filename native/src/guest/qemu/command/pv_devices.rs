@@ -1,5 +1,6 @@
 //! QEMU options for the PV devices of a Xen guest. QEMU is their back end, so their output passes through the engine like that
-//! of emulated devices. The kernel's netback and blkback would bypass output commit.
+//! of emulated devices. The kernel's netback and blkback would bypass output commit, and would keep serving a domain whose
+//! engine has died.
 
 use crate::spec::{Disk, Interface};
 

@@ -1,9 +1,14 @@
 //! QEMU options that all virtio devices share.
+//!
+//! The devices have no ioeventfds, so each queue notification exits to user space. QEMU would remove and recreate them, and
+//! virtio-blk's guest notifiers, at every pause. KVM waits for an SRCU grace period at each of these changes.
+//!
+//! With one emulated vCPU, ioeventfds would also let a disk queue stall. Under TCG, that guest's locked instructions are not
+//! memory barriers for QEMU's other threads. `maxcpus=2` avoids the stall, but Linux then distrusts the TSC.
 
 use crate::spec::Virtio;
 
-/// The transport properties of a virtio PCI device. QEMU would remove and recreate ioeventfds at every checkpoint, and KVM
-/// waits for an SRCU grace period each time.
+/// The transport properties of a virtio PCI device.
 pub(super) fn transport(virtio: Virtio) -> String {
     let interfaces = match virtio {
         Virtio::Legacy => "disable-modern=on,disable-legacy=off",

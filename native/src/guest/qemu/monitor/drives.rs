@@ -1,4 +1,7 @@
 //! The QMP commands that change a drive of a running guest. QEMU can open no file, so it receives descriptors.
+//!
+//! To grow a disk, the engine adds a second NBD node with the new size and moves the device to it. A raw node with a `size`
+//! option would refuse `block_resize`. On the new node, that command only notifies the guest.
 
 use std::fs::File;
 use std::os::fd::{AsFd, BorrowedFd};

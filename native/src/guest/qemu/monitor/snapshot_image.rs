@@ -2,6 +2,9 @@
 //!
 //! `snapshot-load` is QEMU's only public command that loads a device state more than once. It reads the state from such an image.
 //! Source: QEMU's docs/interop/qcow2.txt.
+//!
+//! `-incoming` works only once, and `xen-load-devices-state` aborts QEMU 7.2 and 10.0. Under TCG, each load discards the
+//! translated code, which delays the next reply by tens of milliseconds.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};

@@ -9,6 +9,8 @@
 //! the write blocks until the engine opens the gate by enlarging the pipe. One command and one wakeup of QEMU's main thread
 //! thus replace stop, save and cont. QEMU closes the pipe before it resumes the guest, so an open write end proves that the
 //! guest is still paused.
+//!
+//! The dirty-page scan does not overlap the save, because each scan call would interrupt QEMU's CPU.
 
 use std::cell::{Cell, RefCell};
 use std::ffi::CString;

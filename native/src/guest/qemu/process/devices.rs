@@ -1,4 +1,7 @@
 //! Saves and loads the guest's device state.
+//!
+//! A guest can suspend to RAM, because a basic domain must keep S3 in its ACPI tables. QEMU marks every saved state as running,
+//! so a replica of a suspended guest would hang. The engine therefore discards such a state.
 
 use std::io;
 use std::time::{Duration, Instant};

@@ -2,6 +2,9 @@
 //!
 //! After a save, QEMU keeps a copy of each vCPU's state until that vCPU's thread enters KVM again. Another save repeats the
 //! copy. It then lacks the interrupts that have arrived since, although RAM and the devices show them as sent.
+//!
+//! The preload library counts these copies, and the engine waits until none is left. For a second save of a paused guest, the
+//! engine resumes QEMU while the library makes `KVM_RUN` return at once.
 
 use std::io;
 use std::thread;

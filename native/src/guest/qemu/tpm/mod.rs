@@ -7,6 +7,8 @@
 //! QEMU puts the whole TPM state into its device state, so a checkpoint restores the TPM without the file. The file serves cold
 //! boots and backups. The relay writes it before the guest sees the response to a command. It therefore obeys output commit like
 //! any other disk, which swtpm's own storage could not.
+//!
+//! The TPM needs no frame of its own, and the test restore also covers libtpms.
 
 mod activity;
 mod relay;

@@ -1,4 +1,7 @@
 //! Sends the pages of a checkpoint in batches. The secondary receives one batch while the primary encodes the next.
+//!
+//! Between two batches, the data thread writes to the link and serves the guest's packets. Workers compare and compress the
+//! batches of a large checkpoint. The data thread still encrypts them, because TLS records are sequential.
 
 use std::time::Duration;
 

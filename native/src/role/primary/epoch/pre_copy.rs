@@ -1,5 +1,8 @@
 //! Stages the dirty pages of a large epoch while the guest still runs. The pause then copies only the pages that have
 //! changed since.
+//!
+//! Copying dominates the pause of such an epoch. A pre-copy costs a second scan, so the engine skips it if that scan would cost
+//! more than the copy.
 
 use super::{Capture, Checkpoints, Pages};
 use crate::fault::{Fault, is_injected};

@@ -1,4 +1,7 @@
 //! Encodes a captured checkpoint as the frames of one transaction and sends them.
+//!
+//! The engine sends the pages as soon as QEMU may resume. Only the commit frame waits for proof that the device state is
+//! complete. It does not wait for QEMU's reply, which is late on a shared CPU.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};

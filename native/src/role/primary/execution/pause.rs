@@ -1,4 +1,7 @@
 //! Pauses and resumes the guest: for a limit, for a save, and for a failed disk request.
+//!
+//! The engine enforces `freeze_timeout` itself, because it knows that acks are missing even if the cluster software has died. The
+//! default is longer than a successful fencing takes. After that an operator is needed, and a paused guest has less to lose.
 
 use std::time::{Duration, Instant, SystemTime};
 

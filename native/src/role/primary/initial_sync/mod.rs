@@ -1,4 +1,9 @@
 //! Pre-copy: sends dirty pages in rounds while the guest runs, until few enough remain for the first checkpoint.
+//!
+//! The secondary writes through the memory file, because its mapping would take a page fault for each page. The kernel clears a
+//! page at its first use, so both sides avoid large ranges that the guest has never used. The primary reads such a range through
+//! the file, and the secondary writes zeros only where it finds other data. The primary reads all other RAM through its mapping,
+//! so that later checkpoints take no page faults.
 
 mod chunks;
 mod disks;

@@ -2,6 +2,10 @@
 //!
 //! TCP gives each connection an equal share, so nine syncs would leave a protected guest a tenth of the link. Each sync instead
 //! yields all but a fraction of the rate that it has had. Together, any number of syncs then take that fraction of the link.
+//!
+//! An engine whose large checkpoint stays on the link asks for this by touching the runtime directory that all engines share. A
+//! request expires by itself, so a stalled engine cannot block a sync. Packet priorities would depend on the host's queueing
+//! discipline, and a fair queue hides the delay that a low-priority congestion control needs.
 
 use std::time::{Duration, Instant, SystemTime};
 

@@ -1,5 +1,12 @@
 //! The secondary's part in compare mode. The follower is a second VM beside the one that waits with the replica, so the replica
 //! is always a plain checkpoint. `wire/compare.rs` shows the frames.
+//!
+//! A follower that hangs, dies or is in the middle of a rollback therefore never damages the replica, and a fallback has nothing
+//! to undo.
+//!
+//! The secondary compares the output, so it knows exactly which output may have left, and which state it may promote. The link
+//! orders candidates and checkpoints, so a match cannot race with a rollback. The parser of guest packets also runs away from the
+//! guest.
 
 mod driver;
 mod state;
