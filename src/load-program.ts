@@ -1,3 +1,7 @@
+// Loads the part of the program that a monitor does not need.
+//
+// Pacemaker starts a process for every monitor, so the executable's main file loads the rest of the program only on demand.
+// Actions set no V8 flags, because any flag invalidates the code cache. A start-up snapshot takes as long to copy as it saves.
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { getRawAsset, isSea } from 'node:sea';

@@ -99,7 +99,7 @@ test('the pages and sections that messages cite exist', () => {
 });
 
 test('the pages that comments and scripts cite exist', () => {
-  const citing = ['src', 'ocf', 'packaging']
+  const citing = ['src', 'native/src', 'ocf', 'packaging']
     .flatMap(filesIn)
     .filter((path) => /\.(?:ts|rs|sh|mjs)$/.test(path));
   const cited = citing.flatMap((path) => captures(read(path), /\b(docs\/[\w/-]+\.md)/g));

@@ -1,3 +1,8 @@
+// Adds the production settings from within an action.
+//
+// A demote restores the settings that a push has deleted. No node attribute can replace `interleave`, and the scheduler reacts
+// to a push before any periodic check can. However, Pacemaker demotes a primary before it stops it. A failed promote restores
+// `on-fail` in the same way.
 import { bounded } from '../common/bounded.js';
 import { monotonic } from '../common/clock.js';
 import { messageOf } from '../common/error.js';

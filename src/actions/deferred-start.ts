@@ -2,6 +2,9 @@
 // instance on a spare node, that start action returns at once. A background process starts the instance after the
 // promotion. Meanwhile, monitors report the instance as running. If the process fails, the next monitor reports the
 // instance as stopped, and Pacemaker repeats the start. Only a successful process removes its PID file.
+//
+// No constraint can put the promotion before the starts. The background process waits up to 10 s for the promotion,
+// because the attributes of a starting instance would abort the transition.
 import { existsSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { monotonic } from '../common/clock.js';

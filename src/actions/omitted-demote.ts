@@ -1,3 +1,8 @@
+// Switches the guest over if Pacemaker omits the demote.
+//
+// Pacemaker may stop the target of a switchover before it has promoted it, for example to restart the storage there. It also
+// records a reload as a start, so it takes a reloaded primary for a secondary until the next monitor. No demote precedes either
+// stop.
 import { bounded } from '../common/bounded.js';
 import { monotonic } from '../common/clock.js';
 import { messageOf } from '../common/error.js';

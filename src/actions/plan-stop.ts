@@ -1,3 +1,12 @@
+// Divides the time of a stop action.
+//
+// The stop shuts the guest down, not the demote. A demote cannot know that a stop follows, so it hands the guest over, and
+// whichever node has the guest at its stop shuts it down. A frozen guest cannot be handed over. It is parked once no other node
+// can resume it.
+//
+// A hung file system blocks even the exit of a process. The stop therefore accesses state.json through a child that it can
+// abandon, and the shutdown request bypasses the supervisor's queue. A process that survives SIGKILL may still write, so the
+// stop then fails and Pacemaker fences the node.
 import { limits } from '../common/limits.js';
 
 /** The time budget of a stop. Deadlines are relative to the start of the action. */

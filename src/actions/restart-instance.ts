@@ -1,5 +1,8 @@
 // Restarts an instance that has neither a guest nor a replica, so that it uses new cold-boot parameters or an edited domain
 // XML. Pacemaker regards the instance as running throughout, because it would record a restart that the agent asks for as a failure.
+//
+// The restart is necessary because the engine opens its TAP devices and dirty bitmaps once. A restart through Pacemaker would
+// need a failed monitor, which counts towards `migration-threshold`.
 import { rm } from 'node:fs/promises';
 import { messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';

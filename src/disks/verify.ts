@@ -1,3 +1,7 @@
+// `kemari verify`: compares the copies of the replicated disks.
+//
+// The digests of the disks travel over a remote shell. Unlike the sync link, that cannot delay an ack, and it needs no protocol
+// change. The command rechecks a mismatch after further checkpoints, so neither node has to hold its disks still.
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as v from 'valibot';
 import { monotonic } from '../common/clock.js';

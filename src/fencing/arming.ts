@@ -6,6 +6,9 @@
 // An `armed` node may start the next generation with the witness's grant alone. A `bound`, `armed` or `retired` node
 // needs the grant in addition to any other proof, because its peer may have used it. A node arms only after its peer is
 // bound. It is released only after its peer has given up the ticket without using it.
+//
+// The grant replaces the wait for the fencing, not the fencing. Quorum cannot serve as that proof: it can pass from one node to
+// the other, so each can have it for a moment.
 import type { EngineStatus } from '../engine/messages.js';
 import type { Arming } from '../state/arming-record.js';
 import type { NodeState } from '../state/attribute.js';

@@ -1,3 +1,8 @@
+// Decides which part of the cluster state a node polls.
+//
+// A replica that has lost its primary polls only the outdate requests and the local copy of the fencing constraint. It asks the
+// DC if it finds either, if the local query fails, or if a witness's ticket binds it. Full polls by many VMs would take the CPU
+// from their promotions.
 import type { EngineEvidence } from './evidence.js';
 
 /**

@@ -1,4 +1,7 @@
 // What a witness changes in the fencing decisions. `arming.ts` decides whether a node uses one. Pure.
+//
+// No fencing constraint follows a grant. The secondary cannot be promoted without the grant, so the constraint would add
+// nothing. Any CIB write also aborts Pacemaker's transition, and the next one waits for the fence action.
 import type { ClusterView } from '../pacemaker/cluster-view.js';
 import type { EngineEvidence, Evidence } from './evidence.js';
 import { whyFencingIsUnreliable } from './proof.js';

@@ -1,4 +1,7 @@
 // Serves one libvirt client. Calls run concurrently and may complete in any order, as the protocol allows.
+//
+// Kemari speaks libvirt's protocol itself, because libvirtd cannot adopt a running process. An `<emulator>` wrapper would have
+// to imitate QMP and hide every checkpoint pause, and libvirtd would become part of a failover.
 import type { Readable, Writable } from 'node:stream';
 import { SerialQueue } from '../common/serial-queue.js';
 import type { Caller } from './admission.js';

@@ -1,4 +1,7 @@
 // A protected VM as a libvirt client on this node sees it.
+//
+// Only the primary shows the VM as running. virt-manager opens the display on the host of the connection, and an exporter on
+// each node would otherwise count a guest twice.
 import { quote } from '../common/error.js';
 import { printable } from '../common/printable.js';
 import { LibvirtError } from './error.js';

@@ -1,4 +1,10 @@
 // A disk claim lists the disks of one VM on one node. It is a private node attribute, and disk-claim.json stores it.
+//
+// An image lock cannot serve as the claim: it is free during a failover, and a network source has none. A pushed configuration
+// would delete a claim in the CIB.
+//
+// A node publishes its claim before a cold boot, waits until it reads that claim back, and then reads those of the other VMs.
+// All nodes apply attribute updates in the same order, so two racing VMs cannot both miss the other.
 import * as v from 'valibot';
 import { writeDurably } from '../common/durable-file.js';
 import { attributeName } from '../common/node-attributes.js';

@@ -1,4 +1,7 @@
 // Finds the settings with which Pacemaker starts a VM's promotion only after it has fenced the old primary. Pure.
+//
+// Only Pacemaker requests fencing. Its scheduler sometimes sleeps for one second while CIB updates are pending. Neither the
+// `terminate` attribute nor `stonith_admin --reboot` from the survivor avoids that delay, with two votes or with three.
 import { descendants, type Element } from '../common/xml.js';
 import { isYes } from './cib.js';
 import { prerequisitesOf, type Prerequisite } from './constraints.js';

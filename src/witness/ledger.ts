@@ -1,3 +1,6 @@
+// The witness's tickets and grants.
+//
+// The witness keeps its tickets only in memory, so it has no file to lose, fill or restore.
 import { randomBytes } from 'node:crypto';
 import { witnessLimits } from './limits.js';
 import type { Side, TicketView, WitnessRequest } from './protocol.js';

@@ -3,6 +3,8 @@
 //   key id (8 bytes) | HMAC-SHA256 of the message (32 bytes) | message (JSON)
 //
 // The witness ignores a datagram that it cannot authenticate or parse. A later version may add fields.
+//
+// The protocol uses UDP, because TCP's retransmission delays would look like silence.
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import * as v from 'valibot';
 import { KEY_ID_BYTES, type WitnessKey } from './key.js';

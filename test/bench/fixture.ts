@@ -118,7 +118,7 @@ export class Fixture {
 
   /**
    * Reboots the guest if its network or disk has stalled. Under TCG this can happen to an unprotected guest with
-   * one vCPU. The disk is affected only with ioeventfd (docs/internals/design-decisions.md).
+   * one vCPU. The disk is affected only with ioeventfd (native/src/guest/qemu/command/virtio.rs).
    */
   async #rebootIfStalled(what: string, address: string, reboot: () => Promise<void>): Promise<boolean> {
     if (await this.#answers(address)) return false;

@@ -1,3 +1,7 @@
+// The monitor action.
+//
+// A recurring monitor asks the supervisor and calls no cluster tool, because a slow cluster must not fail a healthy guest. While
+// the guest is protected, the supervisor itself queries the cluster only every 30 s.
 import { existsSync } from 'node:fs';
 import { forgetDegraded, isFirstDegraded } from '../../pacemaker/workarounds/degraded-monitors.js';
 import {

@@ -1,5 +1,7 @@
 // Chooses the transport of each virtio device. Legacy virtio has far less state to save at each checkpoint, but it
 // needs I/O ports, and each bridge with such a device behind it takes a 4 KiB window of the 64 KiB port space.
+//
+// A modern device saves the state of 1,024 possible queues, which lengthens every pause.
 import type { Virtio } from '../vm.js';
 import { isExpressPort, type Bridge } from './bridges.js';
 import type { PciDevice } from './device.js';

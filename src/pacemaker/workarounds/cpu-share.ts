@@ -1,6 +1,7 @@
 // Without a CPU cgroup, Linux shares the CPUs equally between sessions (autogroups in sched(7)). Each supervisor and
 // each engine has its own session, but all actions share that of Pacemaker's executor. With many VMs on a saturated
-// node, the actions would time out, and Pacemaker would restart healthy guests.
+// node, the actions would time out, and Pacemaker would restart healthy guests. Each action therefore raises that
+// session to one share for each running action, up to about ten. With CPU cgroups, `system.slice` has its own share.
 //
 // The higher share applies to the actions of all resources, and lasts until Pacemaker restarts. The switch is therefore
 // a variable in Pacemaker's environment, not a parameter of one VM.

@@ -4,6 +4,8 @@
 // the instance counts as possibly active. With more nodes than instances, every transition then restarts another
 // instance. Since 2.1.7, `crm_resource --wait` also hangs.
 //
+// The first monitor after a demote hides a power-off of the guest for the same reason.
+//
 // Pacemaker versions: all. Observed with 2.1.5 and 3.0.0.
 import { closeSync, openSync, readdirSync, rmSync } from 'node:fs';
 

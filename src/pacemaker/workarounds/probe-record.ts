@@ -10,6 +10,8 @@
 // 2. The controller rewrites the history from its memory when a node joins, which drops the digest again. The supervisor
 //    therefore makes Pacemaker reload the instance once. The scheduler ignores all records that precede a reload.
 //
+// The supervisor does not delete the record, because that would leave a gap.
+//
 // Pacemaker versions: before 2.1.7. Later versions restart the instance too, but they undo these edits, so the
 // supervisor makes none there.
 import { descendants, type Element } from '../../common/xml.js';

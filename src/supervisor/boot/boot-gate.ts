@@ -1,5 +1,7 @@
 // Withholds the promotion score of an empty instance while a cold boot would fail. Pacemaker repeats a failed promote
 // at once, so the node must wait for the obstacle outside Pacemaker's transitions.
+//
+// The checks take no lock and open no disk for writing, because another node may be booting the guest at that moment.
 import { bounded } from '../../common/bounded.js';
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';

@@ -1,3 +1,8 @@
+// Decides how Pacemaker learns of an engine failure.
+//
+// The loss of a guest is reported by the removal of its score, which causes a demote and a promote. `crm_resource --fail` serves
+// only for an unpromoted instance. Until that report, recurring monitors hide the failure, because a restart would delay the
+// promote.
 import { IDLE } from '../../pacemaker/report-failure.js';
 import { limits } from '../../common/limits.js';
 import type { Phase } from '../model/status-attribute.js';

@@ -1,3 +1,7 @@
+// Records a file system freeze in the cluster.
+//
+// Frozen file systems are part of the guest's state, so they survive a failover. An attribute on all nodes therefore tells a new
+// primary to thaw them.
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { attributeName } from '../../common/node-attributes.js';

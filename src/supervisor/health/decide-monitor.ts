@@ -43,8 +43,10 @@ export interface MonitorVerdict {
    * The code for a recurring monitor, which may be 191 (degraded) instead of 8. Pacemaker 2.1 treats both alike in
    * the scheduler and controller (pcmk__effective_rc), but lists 191 under failed actions.
    *
-   * A secondary never returns 190. Pacemaker cancels its monitor before a promotion. If the last result was not 0, it
-   * may wait 80 s for the cancellation while the guest is down.
+   * A secondary never returns 190. Pacemaker cancels its monitor before a promotion. After a DC change, 2.1.5 records
+   * that monitor only if its last result was 0. The promote would then wait for the removal of a record that does not
+   * exist, for `cluster-delay` plus the operation timeout (80 s), while the guest is down. A primary does return 191,
+   * because there the wait only delays a switchover.
    */
   readonly recurring: ExitCode;
   /** The first result of a recurring monitor, if it differs from `code`. See `degraded-monitors.ts`. */

@@ -1,3 +1,8 @@
+// Decides whether failing disks move the guest. The supervisor decides, because only it knows whether Pacemaker would promote
+// the replica.
+//
+// A failed read of a replicated disk causes a failover, and the engine delays the error so that no checkpoint contains it.
+// Reading the block from the peer would keep the guest on a failing disk, and would need a read service on the sync link.
 import { limits } from '../../common/limits.js';
 import { isReplicaNetworkProblem, parseCause } from '../../common/reason-code.js';
 import type { EngineStatus } from '../../engine/messages.js';

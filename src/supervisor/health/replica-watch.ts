@@ -1,3 +1,7 @@
+// Polls what a promotion will need.
+//
+// The secondary's QEMU and disks are idle until a promotion. Without these polls, a fault would appear only during a failover.
+// An engine whose QEMU does not answer exits.
 import type { Logger } from 'pino';
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';

@@ -1,3 +1,7 @@
+// Stops a guest that has failed a health check.
+//
+// The demote ends an unhealthy guest on both nodes. A score cannot keep the replica from a promotion, because it could not be
+// removed reliably before Pacemaker reads it.
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Logger } from 'pino';
 import { monotonic } from '../../common/clock.js';

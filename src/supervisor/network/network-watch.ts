@@ -1,3 +1,8 @@
+// Turns the state of the guest's network ports into a promotion score.
+//
+// A primary with a network fault first lowers its score, which cannot demote it without a successor. It bans itself only after
+// `crm_simulate` has shown that a constraint outweighs that score, and that the replica can be promoted. A secondary bans itself
+// only while it hears the primary.
 import { monotonic } from '../../common/clock.js';
 import { limits } from '../../common/limits.js';
 import type { Problem } from '../../common/reason-code.js';

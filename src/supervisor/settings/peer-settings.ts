@@ -1,5 +1,6 @@
 // Each instance publishes the settings that it uses in a private node attribute. They can differ from the configuration,
 // because a node may have rejected a change or may not have received it yet.
+// The primary therefore dials the published endpoint, and a starting secondary takes the published cold-boot parameters.
 import * as v from 'valibot';
 import { parseNodeState, type NodeState } from '../../state/attribute.js';
 import type { ClusterReader } from '../cluster/cluster-reader.js';
