@@ -11,7 +11,7 @@
 //! `recovery.rs` adds the operator's choices between disks. `spare_nodes.rs` is a separate, coarse model of more than two
 //! nodes. `witness/` is a separate model of a pair with a witness. `topology/` is a separate model of the grant and the
 //! quorum in clusters of two to five nodes. `journal/` is a separate model of the decision to merge a failover journal.
-//! `orphan.rs` adds a Xen domain that outlives its engine.
+//! `orphan.rs` adds a Xen domain that outlives its engine. `busy.rs` adds a failover while Pacemaker waits for another action.
 //!
 //! `service.rs` checks liveness and explains why it does not use stateright for that.
 //!

@@ -166,8 +166,9 @@ export function promotionEvidence(one: Case): { node: PromotionEvidence; cluster
   };
   const local = { ...evidence.engine, swap_generation: swap === undefined ? null : Number(swap) };
   const { boot_elsewhere } = evidence;
+  const dead_guests = new Map(get('dead_guest') === undefined ? [] : [['peer', local.generation]]);
   return {
     node: { resource: 'vm1', me: 'me', engine: local, durable, peer_disks, boot, boot_elsewhere },
-    cluster: { ...evidence, promoting: true },
+    cluster: { ...evidence, promoting: true, dead_guests },
   };
 }

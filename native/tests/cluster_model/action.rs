@@ -38,6 +38,9 @@ pub enum Action {
     WriteEarlyResume { node: Node },
     ResumeEarly { node: Node },
     AbandonEarlyResume { node: Node },
+    // The supervisor of a replica, while another action holds Pacemaker up.
+    ResumeWhileBusy { node: Node },
+    // Pacemaker.
     FindPromoted { node: Node },
     Start { node: Node },
     Stop { node: Node },

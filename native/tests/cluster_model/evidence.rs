@@ -160,6 +160,7 @@ impl Cluster {
                 .read(state, node)
                 .is_some_and(|cib| cib.operations[peer] == Operation::Unpromoted);
         let is_proven = is_demoted
+            || Self::is_guest_dead(state, node)
             || self.proof_of_stop(state, node).is_some()
             || !self.has_guard(Guard::PromotionNeedsProof);
         let is_running = state.are_members()

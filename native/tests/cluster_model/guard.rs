@@ -117,4 +117,8 @@ pub enum Guard {
     StopVerifiesDomain,
     /// After an early resume, the node state attribute reports a primary until the domain is gone.
     OrphanIsReported,
+    /// A node reports its guest as dead only after it has verified that nothing of the guest remains.
+    DeadGuestIsVerified,
+    /// The stop action deletes that report.
+    StopWithdrawsDeadGuest,
 }

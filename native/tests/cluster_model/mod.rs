@@ -1,6 +1,7 @@
 //! The transition function of the cluster model.
 
 mod action;
+mod busy;
 mod cases;
 mod constraint;
 mod durable;
@@ -42,6 +43,10 @@ use self::state::{ERA_GENERATIONS, GENERATIONS_MAX, NODES, Orphan, State, Step, 
 
 /// Model parameters. `missing` lists the disabled guards.
 #[derive(Debug, Clone, Copy)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "the parameters are independent"
+)]
 pub struct Cluster {
     pub missing: &'static [Guard],
     pub events: &'static [Event],
@@ -52,6 +57,8 @@ pub struct Cluster {
     pub boots_elsewhere: bool,
     /// The guest has never run, so either node may boot it.
     pub is_new: bool,
+    /// The parameter of this name.
+    pub failover_while_busy: bool,
     /// Receives the decisions in every state that the search reaches.
     pub cases: Option<&'static CaseLog>,
 }
@@ -89,6 +96,7 @@ impl Cluster {
             }
             self.promotion_actions(state, node, actions);
             self.early_resume_actions(state, node, actions);
+            self.busy_actions(state, node, actions);
             self.scheduler_actions(state, node, actions);
             Self::orphan_actions(state, node, actions);
         }
@@ -134,6 +142,7 @@ impl Cluster {
             Action::WriteDemotion { node } => self.write_demotion(state, node),
             Action::WriteEarlyResume { node } => Self::write_early_resume(state, node)?,
             Action::ResumeEarly { node } => self.resume_early(state, node)?,
+            Action::ResumeWhileBusy { node } => self.note_promotion(state, node),
             Action::FindPromoted { node } => self.find_promoted(state, node)?,
             Action::Start { node } => self.start(state, node),
             Action::Stop { node } => Self::stop(state, node),
@@ -234,6 +243,7 @@ impl Model for Cluster {
         let mut state = *last;
         let was_together = state.are_members();
         self.take_step(&mut state, action)?;
+        self.report_dead_guests(&mut state);
         state.last_copy_discarded |=
             last.has_copy() && !state.has_copy() && action.is_by_supervisor();
         if was_together && !state.are_members() {

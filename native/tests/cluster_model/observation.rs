@@ -41,6 +41,8 @@ pub struct Observation {
     cib: Option<CibView>,
     /// The peer's node state attribute.
     peer: Option<(PersistentState, &'static str)>,
+    /// The peer reports that the guest of the local replica is dead.
+    is_guest_dead: bool,
     /// The outdate request of this node, and the peer's acknowledgement.
     sent: [Option<OutdateAttribute>; 2],
     /// The outdate request of the peer, and this node's acknowledgement.
@@ -49,7 +51,7 @@ pub struct Observation {
 
 pub const STEP_COLUMNS: &str = "engine link generation outdated constraint own_role peer_role peer_state request peer_ack peer_request ack boot";
 pub const PROMOTION_COLUMNS: &str =
-    "engine link state outdated constraint peer_role peer_state boot";
+    "engine link state outdated constraint peer_role peer_state dead_guest boot";
 
 impl Observation {
     pub fn of(cluster: &Cluster, state: &State, node: Node) -> Self {
@@ -90,6 +92,7 @@ impl Observation {
             boots_elsewhere: cluster.boots_elsewhere,
             cib,
             peer: is_member.then(|| (persisted(peer), published_role(peer))),
+            is_guest_dead: Cluster::is_guest_dead(state, node),
             sent: [
                 host.outdate_request,
                 peer.outdate_ack.filter(|_| is_member && is_primary),
@@ -204,6 +207,7 @@ impl Observation {
                     role.to_owned()
                 }
             })),
+            text(self.is_guest_dead.then_some("dead")),
             boot.to_owned(),
         ]
         .join(" ")

@@ -160,7 +160,11 @@ impl Cluster {
         };
         self.run_guest(state, node, generation);
         let host = &mut state.hosts[node];
-        (host.step, host.operation) = (Step::Idle, Operation::Promoted);
+        host.step = Step::Idle;
+        // Without a promote operation, the monitors keep reporting the Unpromoted role.
+        if host.operation == Operation::Pending {
+            host.operation = Operation::Promoted;
+        }
         Some(())
     }
 

@@ -171,6 +171,15 @@ pub fn properties() -> Vec<Property<Cluster>> {
             },
         ),
         Property::sometimes(
+            "a replica resumes before the demote of its dead primary",
+            |_: &Cluster, state: &State| {
+                NODES.into_iter().any(|node| {
+                    state.hosts[node].engine.releases()
+                        && state.hosts[other(node)].operation == Operation::Promoted
+                })
+            },
+        ),
+        Property::sometimes(
             "a guest is cold-started again",
             |_: &Cluster, state: &State| is_promoting(state, |engine| engine == Engine::Empty),
         ),

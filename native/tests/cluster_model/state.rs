@@ -179,6 +179,8 @@ pub struct Host {
     pub operation: Operation,
     pub outdate_request: Option<OutdateAttribute>,
     pub outdate_ack: Option<OutdateAttribute>,
+    /// `kemari-dead`: the generation of a guest that has died with its engine.
+    pub dead_guest: Option<u8>,
     /// This host's copy of the guest covers all released output.
     pub current: bool,
     /// The disks have data that the peer lacks, and the operator has not discarded it. No decision may read this.
@@ -339,6 +341,7 @@ impl State {
             operation: Operation::Unpromoted,
             outdate_request: None,
             outdate_ack: None,
+            dead_guest: None,
             current: false,
             has_unique_data: false,
             forced_boot: None,

@@ -13,6 +13,7 @@ pub fn with_all_events(missing: &'static [Guard], events_max: u8) -> Cluster {
         is_ordered: false,
         boots_elsewhere: false,
         is_new: false,
+        failover_while_busy: true,
         cases: None,
     }
 }

@@ -33,6 +33,13 @@ fn stop_must_fail_while_the_domain_remains() {
 }
 
 #[test]
+fn guest_must_not_be_reported_dead_while_its_domain_remains() {
+    let missing = &[Guard::DeadGuestIsVerified];
+    let cluster = in_order(&[Event::Orphan], missing);
+    assert_violated(missing, cluster, PROMOTE_NEEDS_PROOF);
+}
+
+#[test]
 fn orphan_of_an_early_resume_must_be_reported() {
     let missing = &[Guard::OrphanIsReported];
     let cluster = in_order(AFTER_SWITCHOVER, missing);

@@ -29,6 +29,7 @@ pub const REDUNDANT_GUARDS: &[Guard] = &[
     Guard::EarlyResumeOnTargetOnly,
     Guard::PromotedBeforeReplica,
     Guard::StaleRequestIsIgnored,
+    Guard::StopWithdrawsDeadGuest,
 ];
 
 #[test]
@@ -84,6 +85,8 @@ fn redundant_guard_covers_a_missing_guard() {
     for (pair, events, property) in GUARD_PAIRS {
         let cluster = |missing| Cluster {
             events,
+            // Only `ReplicaBeforeColdStart` covers a promotion that is not recorded as pending.
+            failover_while_busy: !pair.contains(&Guard::RemoveUnstartedOnly),
             ..with_all_events(missing, 2)
         };
         search(cluster(&pair[1..]), None).assert_no_discovery(property);
