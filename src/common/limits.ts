@@ -50,9 +50,13 @@ export const limits = {
   drive_change_ms: 86_400_000,
   /** Promotion time reserved for the engine while writes to state.json are retried. */
   promote_reserve_ms: 5_000,
-  /** How long a guest may run on the switchover target without a promote from Pacemaker. */
-  unpromoted_ms: 300_000,
-  /** A demotion that a monitor starts. Like the demote action, it must outlast the fencing of a failed target. */
+  /** Interval for checking that the scheduler still wants a guest that runs before its promote. */
+  unpromoted_check_ms: 5_000,
+  /** How long another action must be pending before a failover stops waiting for it. */
+  busy_action_ms: 500,
+  /** Added to the peer's silence when the fencer looks for an earlier fencing. Its records count whole seconds. */
+  fencing_tolerance_ms: 2_000,
+  /** A demotion without a demote action. Like the demote action, it must outlast the fencing of a failed target. */
   omitted_demote_ms: 120_000,
   /** Delay from the demote after a failed promote to the next attempt. */
   promote_again_ms: 3_000,

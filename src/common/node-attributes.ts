@@ -40,6 +40,8 @@ export const NODE_ATTRIBUTES = {
   exit_reason: { name: 'kemari-reason-RESOURCE', write: 'private', lifetime: 'node', is_restored: false },
   /** A summary of state.json, and what the node holds. See `state/attribute.ts`. */
   node_state: { name: 'kemari-RESOURCE-disk', write: 'private', lifetime: 'node', is_restored: true },
+  /** The generation of a guest that has died with its engine, once nothing of it remains. */
+  dead_guest: { name: 'kemari-dead-RESOURCE', write: 'private', lifetime: 'instance', is_restored: false },
   /** Exists while a disk replica of the node is inconsistent. */
   inconsistency: {
     name: 'kemari-inconsistent-RESOURCE',

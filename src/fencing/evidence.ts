@@ -76,6 +76,8 @@ export interface Evidence {
   readonly acks: OutdateTokens;
   /** The state that each node has published, including this node. */
   readonly others: ReadonlyMap<string, PeerEvidence>;
+  /** The generation of the guest that has died on a node, if that node has verified it. */
+  readonly dead_guests?: ReadonlyMap<string, number>;
   /** The generation in the outdate notice that the secondary sent over the sync link. */
   readonly outdate_notice: number | undefined;
   /** Present while this node needs a witness's grant to start a generation. See `arming.ts`. */

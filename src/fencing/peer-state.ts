@@ -8,13 +8,17 @@ import { whyNotPromoted } from './proof.js';
  */
 export function mayRunOn(
   peer: string,
-  { me, others, engine, allow_unfenced }: Evidence,
+  { me, others, engine, allow_unfenced, dead_guests }: Evidence,
   cluster: ClusterView,
 ): boolean {
   const other = others.get(peer);
   // After a role reversal, the switchover target may resume the guest at any moment.
   const isSwitchoverTarget = engine?.state === 'in-sync' && !engine.role_reversal && other?.has_copy === true;
   if (other?.runs === true || isSwitchoverTarget) return true;
+  // This report stands in for the peer's demote. It names the replica's own generation, so it cannot be out of date.
+  const isDead =
+    engine !== undefined && engine.state !== 'empty' && dead_guests?.get(peer) === engine.generation;
+  if (isDead && other && cluster.nodes.get(peer)?.membership === 'online') return false;
   switch (whyNotPromoted(cluster, peer, allow_unfenced)) {
     case undefined:
       return true;

@@ -6,6 +6,7 @@ import { parseCause, type Cause } from '../common/reason-code.js';
 import type { Element } from '../common/xml.js';
 import type { ClusterStatus, NodeStatus } from '../pacemaker/cluster-status.js';
 import type { Hazard } from '../pacemaker/hazards.js';
+import { pendingActions, type PendingAction } from '../pacemaker/pending-actions.js';
 import { cibConfiguration, clusterStatus, queryAttributes } from '../pacemaker/tools.js';
 import { parseHazards } from '../state/hazard-attribute.js';
 import { guestStateOf } from '../supervisor/model/status-attribute.js';
@@ -15,6 +16,7 @@ import { assess, type InstanceReport, type Verdict, type VmEvidence } from './as
 import { withJournal } from './journal.js';
 import { localResources, readLocalInstance, type LocalInstance } from './local-instance.js';
 import { withNewestNode } from './newest-node.js';
+import { actionInTheWay } from './pending-action.js';
 import { remedyFor } from './remedies.js';
 import { readWitness } from './witness.js';
 
@@ -34,6 +36,8 @@ export interface Protection extends Verdict {
   /** The node that runs the guest. */
   readonly primary: string | null;
   readonly nodes: readonly NodeSummary[];
+  /** Present while the VM may need Pacemaker, and Pacemaker waits for this action of another resource. */
+  readonly pending_action?: string;
 }
 
 export interface ReportedHazard extends Hazard {
@@ -70,6 +74,8 @@ export async function readOverview(
   const local = await localResources(env);
   let cib: Promise<Element | undefined> | undefined;
   const configuration = () => (cib ??= cibConfiguration().catch(() => undefined));
+  let actions: Promise<PendingAction[]> | undefined;
+  const pending = () => (actions ??= pendingActions().catch(() => []));
   const read = async (resource: string): Promise<VmOverview> => {
     // The attribute manager has the current values. The CIB receives them seconds later.
     const [instance, statuses, conditions, hazards] = await Promise.all([
@@ -87,9 +93,10 @@ export async function readOverview(
     const advised = await withNewestNode(evidence, await withBootAdvice(evidence, protectionOf(evidence)));
     const protection = await withJournal(evidence, advised, env, configuration);
     const witness = await readWitness(resource, protection, instance.details, configuration);
+    const pending_action = await actionInTheWay(evidence, protection, pending);
     return {
       resource,
-      protection: { ...protection, ...(witness && { witness }) },
+      protection: { ...protection, ...(witness && { witness }), ...(pending_action && { pending_action }) },
       host_hazards: evidence.instances.flatMap(({ node }) => hazardsOn(node, resource, hazards.get(node))),
       local: instance,
       is_local: local.includes(resource),

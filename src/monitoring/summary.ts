@@ -23,9 +23,10 @@ export function summarize(
   { resource, protection }: Pick<VmOverview, 'resource' | 'protection'>,
   hazards: readonly Hazard[] = [],
 ): string {
-  const { reason, next_step, nodes, witness } = protection;
+  const { reason, next_step, nodes, witness, pending_action } = protection;
   const rows: (readonly [string, string | null])[] = [
     ['reason', reason],
+    ['Pacemaker', pending_action === undefined ? null : `waits for ${pending_action}`],
     ['next step', next_step],
     ...nodes.map(({ node, role, status }) => [node, role === null ? status : `${role}, ${status}`] as const),
     ...(witness ? witnessRows(witness) : []),

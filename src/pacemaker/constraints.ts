@@ -153,6 +153,15 @@ export function prerequisitesOf(cib: Element, resource: Element): Prerequisite[]
   });
 }
 
+/** Whether an order makes the promotion in `clone` follow that of one of the primitives `others`. */
+export function isPromotedAfter(cib: Element, clone: string, others: readonly string[]): boolean {
+  return [...descendants(cib, 'clone'), ...descendants(cib, 'master')]
+    .filter((one) => idOf(one) === clone)
+    .flatMap((one) => prerequisitesOf(cib, one))
+    .filter(({ action, own_action }) => action === 'promote' && own_action === 'promote')
+    .some(({ other }) => namesOf(cib, other).some((name) => others.includes(name)));
+}
+
 /** The orders by which Pacemaker restarts `resource` when it starts or promotes another one. */
 export function restartOrdersOf(cib: Element, resource: Element): Dependency[] {
   return descendants(cib, 'rsc_order').flatMap((order) => {

@@ -1,6 +1,6 @@
 // Finds the settings with which Pacemaker starts a VM's promotion only after it has fenced the old primary. Pure.
 //
-// Only Pacemaker requests fencing. Its scheduler sometimes sleeps for one second while CIB updates are pending. Neither the
+// Kemari leaves the fence request to an idle Pacemaker. Its scheduler sometimes sleeps for one second while CIB updates are pending. Neither the
 // `terminate` attribute nor `stonith_admin --reboot` from the survivor avoids that delay, with two votes or with three.
 import { descendants, type Element } from '../common/xml.js';
 import { isYes } from './cib.js';

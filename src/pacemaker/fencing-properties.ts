@@ -7,7 +7,10 @@ import { isDcOlderThan } from './dc-version.js';
  * The values of a property in all property sets. Since 3.0.2, the new name hides the old one (cluster_option_value in
  * Pacemaker's lib/common/options.c). With an older DC, the values of the new name come last, because an update activates them.
  */
-export function fencingPropertyValues(properties: Element, suffix: 'enabled' | 'watchdog-timeout'): string[] {
+export function fencingPropertyValues(
+  properties: Element,
+  suffix: 'enabled' | 'watchdog-timeout' | 'max-attempts',
+): string[] {
   const valuesOf = (name: string): string[] =>
     descendants(properties, 'nvpair')
       .filter(({ attributes }) => attributes.get('name') === name)

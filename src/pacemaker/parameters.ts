@@ -135,6 +135,15 @@ Until then, its writes go to a journal in the state directory. They wait for the
 this size. The node needs twice this size, in free space and in memory. If it is destroyed before it has merged the
 journal, the guest loses those writes. "kemari tune --apply --failover-journal" sets 256.`,
   }),
+  failover_while_busy: parameter({
+    group: 'failover',
+    kind: flag,
+    fallback: 'true',
+    short: 'Fail over while Pacemaker waits for another resource',
+    long: `Pacemaker fences and promotes only after all running actions have ended, which can take minutes. If true,
+Kemari meanwhile takes the steps that the scheduler has chosen for this VM: it requests the fencing of the lost node,
+and resumes the replica. If false, the guest waits for Pacemaker.`,
+  }),
   sync_mode: parameter({
     group: 'checkpoints',
     kind: oneOf('adaptive', 'event', 'interval', 'compare'),

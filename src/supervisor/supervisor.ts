@@ -21,6 +21,7 @@ import { ResourceState } from './instance/resource-state.js';
 import { JournalRecovery } from './journal/journal-recovery.js';
 import { runLoop } from './loop.js';
 import { PeerAvoider } from './operations/avoid-peer.js';
+import { BusyFailover } from './operations/busy-failover.js';
 import { Demoter } from './operations/demote.js';
 import { Promoter } from './operations/promote.js';
 import { SigtermWatch } from './operations/sigterm.js';
@@ -71,11 +72,14 @@ export class Supervisor {
       witness.poke();
     });
     const recovery = new JournalRecovery(parts, state.bootWatch.gate.claimant);
+    const busyFailover = new BusyFailover(parts, state, coordinator, witness, this.#promoter);
     runLoop(parts, {
       tick: () => store.emit('tick'),
       grant: () => coordinator.continueEarly(),
       fencing: () => coordinator.runSteps(),
       blocked: () => this.#promoter.checkBlocked(),
+      busy: () => busyFailover.step(),
+      unpromoted: () => this.#demoter.demoteIfUnwanted(),
       boot: () => state.bootWatch.gate.check(() => coordinator.whyNoColdStart()),
       announce: () => witness.announce(),
       journal: () => coordinator.mergeJournal(),
@@ -177,7 +181,6 @@ export class Supervisor {
     this.#hazards.tick(state.local.seen);
     void this.#avoider.tick(this.#hazards.delay);
     if (!store.isIn('promote')) this.#settings.checkParameters();
-    if (state.earlyResume.hasTimedOut) this.#demoter.parkUnpromoted();
     // A demote occupies the queue and may be waiting for these steps.
     if (store.isIn('demote')) {
       this.#demoter.persistSoon();

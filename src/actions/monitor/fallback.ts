@@ -53,6 +53,8 @@ export async function fallbackVerdict(
 ): Promise<MonitorVerdict> {
   const record = await readProcessRecord(paths);
   if (!(await isEngineAlive(paths, record))) {
+    // Pacemaker may be too busy to react. The peer then needs a supervisor here to confirm the loss.
+    if (record.engine && isRecurring(env)) await startSupervisor(paths, env).catch(() => undefined);
     return decideMonitor({
       phase: 'lost',
       engine: undefined,

@@ -14,7 +14,7 @@ import {
 import { exitCode } from '../../pacemaker/exit-codes.js';
 import { recordParameters } from '../../pacemaker/workarounds/parameter-record.js';
 import { writeExitReason } from '../../pacemaker/exit-reason.js';
-import { isDemoteOmitted, isStaleMonitor } from '../../pacemaker/workarounds/stale-monitor.js';
+import { expectsUnpromoted, isDemoteOmitted } from '../../pacemaker/workarounds/stale-monitor.js';
 import { toAgentError, type AgentError } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { Environment, ResourcePaths } from '../../common/paths.js';
@@ -94,8 +94,7 @@ async function isStartDeferred({ deferred_start }: ResourcePaths): Promise<boole
 export function reportMonitorResult(found: MonitorResult, env: Environment): number {
   const recurring = isRecurring(env);
   const paths = isRunByPacemaker(env) ? pathsIfStartable(env) : undefined;
-  if (paths && recurring && found.code === exitCode.promoted && isStaleMonitor(env, paths.run_dir))
-    return exitCode.ok;
+  if (paths && recurring && found.code === exitCode.promoted && expectsUnpromoted(env)) return exitCode.ok;
   const code = recurring ? recurringCode(found, env) : found.code;
   if (paths && !recurring) forgetDegraded(paths.run_dir);
   const healthy =

@@ -203,3 +203,22 @@ export function isStillBlocked(evidence: Evidence, resource: string): boolean {
   // Pacemaker knows the role of a node that has rejoined, and needs this node's score for the next failover.
   return blocker !== undefined && cluster.nodes.get(blocker.node)?.membership !== 'online';
 }
+
+export interface FailoverProspect {
+  /** The id of the VM's clone. Undefined if this node lacks quorum, or if the DC does not answer. */
+  readonly clone: string | undefined;
+  /** Pacemaker cannot account for the node that has the other copy. */
+  readonly is_peer_lost: boolean;
+  /** A promote would find its proofs. */
+  readonly is_promotable: boolean;
+}
+
+/** Pure. */
+export function failoverProspect(evidence: Evidence, resource: string): FailoverProspect {
+  const { cluster, engine, holder = '' } = evidence;
+  return {
+    clone: whyNoQuorum(evidence) === undefined ? cluster?.target : undefined,
+    is_peer_lost: cluster?.nodes.get(holder)?.membership === 'unclear',
+    is_promotable: engine?.state === 'in-sync' && !('reason' in clearHotPromotion(evidence, resource)),
+  };
+}

@@ -1,6 +1,7 @@
 // A DC that is elected during a promote action does not know of it, and starts the monitor for the Unpromoted role.
 // That monitor runs after the promotion. If it reported the Promoted role, Pacemaker would restart the guest.
 // A result of 0 leaves the recorded promotion in force, and the next transition replaces the monitor.
+// After `pcs resource debug-promote`, the same result lets Pacemaker promote the running guest.
 // Pacemaker also starts that monitor if it gives the role to another node during a reload, because it records a reload as a start.
 // No demote follows then, so the monitor must switch the guest over.
 //
@@ -35,12 +36,12 @@ export function recordReload(run_dir: string): void {
 /** Whether Pacemaker has promoted this instance, and has neither demoted nor stopped it since. */
 export const isPromotedByPacemaker = (run_dir: string): boolean => existsSync(markerOf(run_dir));
 
-/** Whether this monitor expects the role that Pacemaker's own promotion has ended. */
-export function isStaleMonitor(env: Environment, run_dir: string): boolean {
-  return /^(?:Unpromoted|Slave)$/i.test(metaAttribute(env, 'role') ?? '') && isPromotedByPacemaker(run_dir);
+/** Whether this monitor expects the Unpromoted role. */
+export function expectsUnpromoted(env: Environment): boolean {
+  return /^(?:Unpromoted|Slave)$/i.test(metaAttribute(env, 'role') ?? '');
 }
 
 /** Whether this monitor shows that Pacemaker has taken the Promoted role away without a demote. */
 export function isDemoteOmitted(env: Environment, run_dir: string): boolean {
-  return isStaleMonitor(env, run_dir) && existsSync(reloadMarkerOf(run_dir));
+  return expectsUnpromoted(env) && isPromotedByPacemaker(run_dir) && existsSync(reloadMarkerOf(run_dir));
 }

@@ -13,7 +13,7 @@ import type { SupervisorParts } from './parts.js';
 /** The queried part of the cluster state. */
 export type ClusterSnapshot = Pick<
   Evidence,
-  'cluster' | 'cluster_error' | 'quorate' | 'requests' | 'acks' | 'others'
+  'cluster' | 'cluster_error' | 'quorate' | 'requests' | 'acks' | 'others' | 'dead_guests'
 >;
 
 export const NO_SNAPSHOT: ClusterSnapshot = {
@@ -61,6 +61,15 @@ export async function queryCluster(
   // Quorum and the node attributes must not grow old while a slow CIB query runs.
   const isOld = view.cluster !== undefined && monotonic() - began > limits.cluster_tool_ms;
   return { ...view, ...(isOld ? await queryMembers(reader, watch) : members) };
+}
+
+/** The evidence for a promotion that no demote action precedes. */
+export async function queryFailover(parts: SupervisorParts): Promise<ClusterSnapshot> {
+  const [snapshot, reports] = await Promise.all([
+    queryCluster(parts, 'others', { dc_ms: limits.dc_initial_ms, max_ms: limits.cluster_tool_max_ms }),
+    parts.cluster.attribute('dead_guest'),
+  ]);
+  return { ...snapshot, dead_guests: new Map([...reports].map(([node, text]) => [node, Number(text)])) };
 }
 
 /** The evidence that does not come from the CIB. */

@@ -16,8 +16,10 @@ import {
 import {
   clearColdStart,
   clearHotPromotion,
+  failoverProspect,
   isStillBlocked,
   type ColdClearance,
+  type FailoverProspect,
   type HotClearance,
 } from '../../fencing/promotion/clearance.js';
 import { decideWatch, type Watch } from '../../fencing/decide-watch.js';
@@ -32,7 +34,13 @@ import { mayContinueEarly } from '../../fencing/witness-rules.js';
 import { checkNodeResponds, clusterView } from '../../pacemaker/dc-query.js';
 import { fencingRecords } from '../../pacemaker/tools.js';
 import { runUnprotected, type UnprotectedParameters } from './run-unprotected.js';
-import { NO_SNAPSHOT, queryCluster, queryTokens, type ClusterSnapshot } from '../cluster/snapshot.js';
+import {
+  NO_SNAPSHOT,
+  queryCluster,
+  queryFailover,
+  queryTokens,
+  type ClusterSnapshot,
+} from '../cluster/snapshot.js';
 import type { ResourceState } from '../instance/resource-state.js';
 import type { WitnessCoordinator } from '../witness/witness-coordinator.js';
 import { dateFencings, engineEvidence } from './engine-evidence.js';
@@ -193,6 +201,12 @@ export class FencingCoordinator {
     if (status?.role !== 'secondary') return false;
     const evidence = this.#evidence(status, await queryCluster(this.#parts, 'others'));
     return isStillBlocked(evidence, this.#parts.launch.resource);
+  }
+
+  /** What a failover that does not wait for Pacemaker could do now. Changes nothing. */
+  async checkFailover(status: EngineStatus): Promise<FailoverProspect> {
+    const evidence = this.#evidence(status, await queryFailover(this.#parts));
+    return failoverProspect(evidence, this.#parts.launch.resource);
   }
 
   /** Starts the merge of the guest's failover journal once the old primary can no longer write. */

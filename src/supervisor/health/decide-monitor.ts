@@ -19,7 +19,7 @@ export interface MonitorEvidence {
     | undefined;
   /** The guest ran on this node at the last engine status. */
   readonly was_promoted: boolean;
-  /** The guest resumed here after a switchover, and Pacemaker's promote is pending. */
+  /** The guest has resumed here, and Pacemaker's promote is pending. */
   readonly promotion_pending?: boolean;
   /** Pacemaker has demoted this node since the guest ran here. */
   readonly is_demoted?: boolean;
@@ -102,10 +102,7 @@ function baseVerdict(evidence: MonitorEvidence): MonitorVerdict {
     );
   }
   if (evidence.promotion_pending === true && engine.role === 'primary' && engine.state !== 'ended')
-    return plain(
-      exitCode.ok,
-      'the guest was handed over and runs here: the cluster has yet to promote this node',
-    );
+    return plain(exitCode.ok, 'the guest runs here: the cluster has yet to promote this node');
   if (runsGuest(engine.state)) return primaryVerdict(engine.state, engine, evidence.resource);
   switch (engine.state) {
     case 'ended':

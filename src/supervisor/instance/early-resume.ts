@@ -12,9 +12,11 @@ import type { StateStore } from '../../state/store.js';
  * No other node can run the guest (I3). The source stopped it permanently before offering it, and gave up independent
  * cold boots before this replica existed.
  *
+ * A replica can also resume before its promote; see `operations/busy-failover.ts`.
+ *
  * Until the promote, the only permitted replica is the one from a role reversal. Any other secondary would take this
- * node's Unpromoted role as proof that no guest runs here. If no promote arrives in time, the supervisor pauses the
- * guest.
+ * node's Unpromoted role as proof that no guest runs here. The guest runs however late the promote is. The supervisor
+ * demotes it only if the scheduler would.
  */
 export class EarlyResume {
   readonly #stateStore: StateStore;
@@ -35,11 +37,6 @@ export class EarlyResume {
     return this.#since !== undefined;
   }
 
-  /** The promote did not arrive in time. */
-  get hasTimedOut(): boolean {
-    return this.#since !== undefined && monotonic() - this.#since >= limits.unpromoted_ms;
-  }
-
   /** Restores the time that an earlier supervisor recorded. */
   resume(since: number | undefined): void {
     this.#since = since;
@@ -55,12 +52,17 @@ export class EarlyResume {
     const durable = this.#stateStore.known();
     const begun = nextGeneration(engine, durable);
     if (engine.state !== 'handed-over' || engine.generation <= durable.outdated_through || !begun) return;
-    this.#since = monotonic();
-    await record();
+    await this.markPending(record);
     await resumeGuest(session, this.#stateStore, begun, limits.engine_command_ms, {
       connections: engine.peer.connections,
     });
     this.#log.info({ mode: 'hot', ...begun }, 'resumed the guest after the switchover');
+  }
+
+  /** Call this right before the guest resumes. @param record see {@link begin} */
+  async markPending(record: () => Promise<void>): Promise<void> {
+    this.#since = monotonic();
+    await record();
   }
 
   /** Clears the pending promotion if the guest no longer runs here. */

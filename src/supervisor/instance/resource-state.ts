@@ -129,6 +129,7 @@ export class ResourceState {
     if (lost) {
       this.#lose(lost);
       await this.cleanup.endProcesses([earlier.engine, ...(earlier.qemu ? [earlier.qemu] : [])]);
+      this.publish();
     }
     await this.local.record();
     if (lost) throw lost;
@@ -220,6 +221,8 @@ export class ResourceState {
       ...{ network: engine ? this.network.stance(engine) : 'none', links: this.network.attribute },
       frozen_since: frozenSince(before, engine?.state, wallClock()),
       may_run: phase === 'lost' && this.earlyResume.isPending && !this.cleanup.areGone,
+      resumed_at: this.earlyResume.since,
+      is_guest_dead: this.cleanup.areGone && !this.local.mayWriteLate && durable.role === 'primary',
       is_cib_held: phase === 'running' && store.isCibHeld,
     };
     store.update({

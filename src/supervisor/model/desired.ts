@@ -33,7 +33,7 @@ export function desiredAttributes(model: Model, score: string | null, now: numbe
   // A replaced disk stays published. Otherwise a ban of this node would let a peer boot the previous guest.
   if (phase === 'stopping') {
     const deleted = { score: null, node_state: null, generation: null, status: null, clock: null };
-    return { ...deleted, ...reports, advice: null, network: seen?.links && null };
+    return { ...deleted, ...reports, advice: null, network: seen?.links && null, dead_guest: null };
   }
   if (!seen) return { score: phase === 'lost' || model.is_score_dropped ? null : undefined, ...reports };
   const { engine, durable, readiness, frozen_since } = seen;
@@ -46,6 +46,7 @@ export function desiredAttributes(model: Model, score: string | null, now: numbe
     score: desiredScore(model, seen, score, mayWrite),
     ...(engine && seen.has_copies && { inconsistency: engine.half_copies ? 'true' : null }),
     node_state: formatNodeState(durable, role, seen.blank_disks, seen),
+    dead_guest: seen.is_guest_dead ? String(durable.generation) : undefined,
     network: seen.links,
     clock: Math.abs(offset_s) < limits.clock_offset_s ? null : String(offset_s),
     ...(mayWrite && {

@@ -20,6 +20,10 @@ export interface Observation extends ScoreEvidence, Pick<StatusEvidence, 'readin
   readonly links: string | undefined;
   /** The engine has failed after an early resume, and its guest is not confirmed dead. */
   readonly may_run: boolean;
+  /** When the guest resumed, while Pacemaker has not promoted this instance. */
+  readonly resumed_at?: number | undefined;
+  /** The guest has died here, and a demote would succeed. */
+  readonly is_guest_dead?: boolean;
   /** The end of a hold takes effect with the next observation, because this one may be old by then. */
   readonly is_cib_held: boolean;
 }
@@ -45,6 +49,8 @@ export interface Model {
   readonly own_constraint?: FencingConstraint | undefined;
   /** The value of `max_delay` in effect. */
   readonly max_delay_ms?: number;
+  /** The value of that parameter in effect. */
+  readonly failover_while_busy?: boolean;
 
   // Reports to the peers and the operator. Null deletes the attribute.
   readonly condition?: DatedCondition | null;
@@ -70,6 +76,8 @@ export interface Model {
   readonly is_grant_due?: boolean;
   /** When a promote gave up its wait for another node. The node offers no score meanwhile. */
   readonly blocked_at?: number | undefined;
+  /** Since when the CIB has shown a pending action in each query of `busy-failover.ts`. */
+  readonly busy_at?: number | undefined;
   /** The last search for an obstacle to a cold boot, and what it found. An empty instance offers no score meanwhile. */
   readonly boot_wait?:
     | { readonly at: number; readonly advice?: { readonly reason: string; readonly next_step: string } }

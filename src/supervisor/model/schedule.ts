@@ -29,6 +29,15 @@ function whenQuiet(rule: Rule): Rule {
       : Infinity;
 }
 
+/** The guest may need the fencing of its peer, or a promote. */
+function mayAwaitPacemaker({ observation, unfenced }: Model): boolean {
+  const engine = observation?.engine;
+  if (!engine) return false;
+  const hasPeer = ['in-sync', 'protected', 'frozen'].includes(engine.state);
+  if (hasPeer) return !engine.peer.connected || engine.peer.silent;
+  return unfenced !== undefined || engine.journal?.state === 'waiting';
+}
+
 export const SCHEDULE = {
   /** Refreshes the observation. An empty instance then reads its peers' states. */
   tick: ({ started_at }, last) => after(started_at, last, limits.tick_ms),
@@ -38,6 +47,17 @@ export const SCHEDULE = {
     return fencing === 'due' ? -Infinity : Infinity;
   },
   blocked: ({ blocked_at }, last, now) => after(blocked_at, last, fencingPollMs(blocked_at ?? now, now)),
+  /** A slow run lengthens the pause, so that the queries of many VMs leave CPU time for their guests. */
+  busy(model, { began_at, ended_at }, now) {
+    const isDue = model.failover_while_busy && isActive(model) && model.operations.length === 0;
+    if (!isDue || !mayAwaitPacemaker(model)) return Infinity;
+    if (model.busy_at === undefined) return ended_at + limits.tick_ms;
+    const duration_ms = Math.min(ended_at - began_at || 0, limits.tick_ms);
+    return ended_at + Math.max(fencingPollMs(model.link_down_at ?? model.busy_at, now), duration_ms);
+  },
+  unpromoted: whenQuiet(({ observation }, last) =>
+    after(observation?.resumed_at, last, limits.unpromoted_check_ms),
+  ),
   boot: (model, last) =>
     isActive(model) ? after(model.boot_wait?.at, last, limits.boot_check_ms) : Infinity,
   announce: ({ unfenced }, last) => after(unfenced?.at, last, limits.announce_ms),

@@ -1,5 +1,5 @@
 import type { EngineState } from '../../engine/messages.js';
-import type { Score } from '../../fencing/promotion/score.js';
+import { YIELDING_SCORE, type Score } from '../../fencing/promotion/score.js';
 
 export const BANNED = '-INFINITY';
 
@@ -33,4 +33,9 @@ export function scoreAttributeValue(
 /** The score in a value of the score attribute, or null if the value does not offer a promotion. */
 export function offeredScore(value: string | null): string | null {
   return value === BANNED ? null : value;
+}
+
+/** Whether a primary with this value of the score attribute asks for a move. */
+export function isYielding(value: string | undefined): boolean {
+  return value === String(YIELDING_SCORE) || value === BANNED;
 }

@@ -2,9 +2,8 @@
 // and the recovery of other resources. So it waits only while a fence action is pending, which blocks them anyway.
 // Otherwise it fails, and the node offers no promotion score until the obstacle is gone.
 //
-// The promote does not request the fencing itself. That would bypass `stonith-max-attempts` and `priority-fencing-delay`, and
-// would not end a wait for the witness. If the node kept its score, a DC that runs one action at a time would start the promote
-// before the fence action again.
+// The promote does not request the fencing itself, because that would not end a wait for the witness. If the node kept its score,
+// a DC that runs one action at a time would start the promote before the fence action again.
 import { AgentError } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { Element } from '../../common/xml.js';

@@ -4,6 +4,10 @@ import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { forgetDegraded } from '../../pacemaker/workarounds/degraded-monitors.js';
+import { isOnlyDemoted } from '../../fencing/scheduled-steps.js';
+import { clusterView } from '../../pacemaker/dc-query.js';
+import { pendingActions } from '../../pacemaker/pending-actions.js';
+import { nextTransition } from '../../pacemaker/transition-graph.js';
 import { parseNodeState } from '../../state/attribute.js';
 import { chooseSwapGeneration } from './swap-generation.js';
 import { awaitTarget } from './await-target.js';
@@ -57,14 +61,24 @@ export class Demoter {
       });
   }
 
-  /** Pauses a guest whose promote did not arrive in time. A later promote can still resume it. */
-  parkUnpromoted(): void {
-    this.#state.enqueue(async () => {
-      if (this.#parts.store.model.phase !== 'running' || !this.#state.earlyResume.hasTimedOut) return;
-      const outcome = await this.#state.requireSession().demote(1);
-      this.#parts.log.warn({ outcome }, 'no promote followed the switchover; paused the guest');
-      await this.#state.refresh();
-    });
+  /**
+   * Pacemaker sends no demote for a guest that runs before its promote. This method therefore asks the scheduler what it
+   * would do after that promote, for example about a ban of the Promoted role.
+   */
+  async demoteIfUnwanted(): Promise<void> {
+    const { launch, paths, store, log } = this.#parts;
+    const { resource, node } = launch;
+    // The administrator can still take a change back while Pacemaker is busy.
+    if ((await pendingActions()).some((one) => one.resource !== resource)) return;
+    // A restarted Pacemaker lacks the score until its probe.
+    if ((await clusterView(resource, node, limits.cluster_tool_ms)).nodes.get(node)?.role !== 'unpromoted')
+      return;
+    const graph = await nextTransition(paths.run_dir, `${resource}_promote_0@${node}`);
+    const isUndisturbed = this.#state.earlyResume.isPending && store.model.operations.length === 0;
+    if (!isUndisturbed || !isOnlyDemoted(graph, launch)) return;
+    log.warn('the scheduler does not promote this node; demoting the guest');
+    const end = monotonic() + limits.omitted_demote_ms;
+    await this.demote({ mode: 'acpi', shutdown: end - limits.end_guest_reserve_ms, end });
   }
 
   async #demote(until: Demotion): Promise<void> {

@@ -18,13 +18,15 @@ import type { DurableState } from '../../state/durable-state.js';
 import { BlockedPromotion, PromotionWait } from './blocked-promotion.js';
 import { resumeGuest } from '../instance/resume-guest.js';
 import { CONSTRAINT_UNVERIFIED, type FencingCoordinator } from '../fencing/fencing-coordinator.js';
-import { queryCluster, type ClusterSnapshot } from '../cluster/snapshot.js';
+import { queryCluster, queryFailover, type ClusterSnapshot } from '../cluster/snapshot.js';
 import type { ResourceState } from '../instance/resource-state.js';
 import type { WitnessCoordinator } from '../witness/witness-coordinator.js';
 import type { SupervisorParts } from '../cluster/parts.js';
 
 /** `already`: the guest runs here. */
 export type Promoted = 'hot' | 'cold' | 'already';
+
+type Start = Extract<Promotion, NewGeneration>;
 
 /** The retry delay for each transient error code. */
 const RETRY_DELAYS = new Map<string | undefined, number>([
@@ -160,10 +162,43 @@ export class Promoter {
     });
   }
 
+  /**
+   * Makes one attempt to resume the replica without a promote action. See `busy-failover.ts`.
+   * @returns false if there is no replica to resume, or if Pacemaker has started an action meanwhile
+   * @throws AgentError as a promote does
+   */
+  resumeWhileBusy(): Promise<boolean> {
+    const [{ store, stateStore }, { local, earlyResume }] = [this.#parts, this.#state];
+    return this.#state.queue.run(async () => {
+      if (!store.isActive || store.model.operations.length > 0) return false;
+      const end = store.begin('promote');
+      try {
+        const snapshot = queryFailover(this.#parts);
+        const engine = await local.observe(this.#state.requireSession());
+        const decision = this.#decide(engine, await stateStore.saveAfter(engine));
+        if (engine.state !== 'in-sync' || decision.kind !== 'hot') return false;
+        const unfenced = await this.#verifyExclusive(decision, engine, snapshot);
+        await earlyResume.markPending(() => local.record());
+        await this.#resume(engine, decision, unfenced, limits.engine_command_ms);
+        this.#logPromotion(decision, unfenced);
+        this.#state.health.forget();
+        return true;
+      } finally {
+        end();
+        this.#state.refreshSoon();
+      }
+    });
+  }
+
+  #logPromotion({ kind: mode, generation }: Start, unfenced: string | undefined): void {
+    const fields = { mode, generation, ...(unfenced !== undefined && { before_fencing: true }) };
+    this.#parts.log.info(fields, 'promoted');
+  }
+
   async #promoteOnce(deadline: number): Promise<Promoted> {
     this.#isCold = false;
     const session = this.#state.requireSession();
-    const { stateStore, log } = this.#parts;
+    const { stateStore } = this.#parts;
     const max_ms = Math.min(deadline - monotonic() - limits.promote_reserve_ms, limits.cluster_tool_max_ms);
     const snapshot = queryCluster(this.#parts, 'others', { max_ms });
     const wasPending = await this.#state.endEarlyResume();
@@ -183,7 +218,7 @@ export class Promoter {
     if (this.#isCold) await this.#state.bootWatch.gate.claimant.acquire();
     const unfenced = await this.#verifyExclusive(decision, engine, snapshot);
     const timeoutMs = Math.max(deadline - monotonic(), 1);
-    if (mode === 'hot') await this.#resume(engine, { generation, sync }, unfenced, timeoutMs);
+    if (mode === 'hot') await this.#resume(engine, decision, unfenced, timeoutMs);
     else {
       await stateStore
         .beginGeneration({ generation, sync, journal: undefined }, () =>
@@ -196,18 +231,19 @@ export class Promoter {
             : error;
         });
     }
-    log.info({ mode, generation, ...(unfenced !== undefined && { before_fencing: true }) }, 'promoted');
+    this.#logPromotion(decision, unfenced);
     return mode;
   }
 
   /** @param unfenced the old primary, if the witness's grant replaces its fencing */
   async #resume(
     engine: EngineStatus,
-    begun: NewGeneration,
+    { generation, sync }: NewGeneration,
     unfenced: string | undefined,
     timeoutMs: number,
   ): Promise<void> {
     const [session, { stateStore }, { tickets }] = [this.#state.requireSession(), this.#parts, this.#witness];
+    const begun = { generation, sync };
     if (unfenced === undefined) {
       this.#witness.reportLatePromotion();
       // Only a parked guest needs its journal. That of an interrupted promotion would overwrite later writes.
@@ -233,7 +269,7 @@ export class Promoter {
    * @throws AgentError unavailable: not proven yet; refused: promotion is forbidden
    */
   async #verifyExclusive(
-    { kind, generation }: { readonly kind: 'hot' | 'cold' } & NewGeneration,
+    { kind, generation }: Start,
     engine: EngineStatus,
     snapshot: Promise<ClusterSnapshot>,
   ): Promise<string | undefined> {

@@ -148,7 +148,7 @@ export class SettingsReconciler {
     store.update({ has_pending_settings: domain === 'edited' || Boolean(this.#record?.pending.length) });
     // A reload must not wait for name lookups or for a witness.
     const values = valuesOf(launch.resource, applied.values);
-    store.update({ max_delay_ms: values.max_delay / 1000 });
+    store.update({ max_delay_ms: values.max_delay / 1000, failover_while_busy: values.failover_while_busy });
     void this.#witnessUpdates.run(async () => {
       await this.#state.journal.configure(values.failover_journal_mib);
       await this.#witness.configure(values);

@@ -94,9 +94,10 @@ test('a monitor for the Unpromoted role switches only a managed guest over, and 
   expect(Number(/"timeout_ms":(\d+)/.exec(await demotes())?.[1])).toBeGreaterThan(60_000);
 });
 
-test('a monitor for the Unpromoted role reports a guest that Pacemaker did not promote', async () => {
+test('a monitor for the Unpromoted role does not fail a guest that Pacemaker did not promote', async () => {
   const host = await Host.create({ status: { role: 'primary', state: 'protected', generation: 2 } });
   await host.run('start');
   const unpromoted = { ...recurring, OCF_RESKEY_CRM_meta_role: 'Unpromoted' };
-  expect(await host.run('monitor', unpromoted)).toMatchObject({ code: 8 });
+  expect(await host.run('monitor', unpromoted)).toMatchObject({ code: 0 });
+  expect(await host.run('monitor')).toMatchObject({ code: 8 });
 });

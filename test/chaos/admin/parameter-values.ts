@@ -42,6 +42,7 @@ export const VALUES: Readonly<Record<ParameterName, Values>> = {
   ack_timeout: { lasting: ['2s', '5s'] },
   freeze_timeout: { lasting: ['0', '10s'] },
   max_delay: { lasting: ['5s'] },
+  failover_while_busy: { brief: ['false'] },
   disk_mode: { lasting: [`vda:${DISK_MODE}`], brief: ['auto', 'shared', 'replicated'] },
   flush: { brief: ['memory'] },
   resync_rate: { lasting: ['200', '1000'] },

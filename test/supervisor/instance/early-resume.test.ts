@@ -1,12 +1,8 @@
 import { pino } from 'pino';
-import { afterEach, expect, test, vi } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import type { EngineSession } from '../../../src/supervisor/process/engine-session.js';
 import type { StateStore } from '../../../src/state/store.js';
 import { EarlyResume } from '../../../src/supervisor/instance/early-resume.js';
-
-afterEach(() => {
-  vi.useRealTimers();
-});
 
 const log = pino({ level: 'silent' });
 
@@ -36,20 +32,16 @@ function parts(state: string, outdated_through = 0, swap_generation: number | nu
   };
 }
 
-test('an early resume times out without a promote', async () => {
-  vi.useFakeTimers();
+test('an early resume is recorded first, and is pending until it ends', async () => {
   const { session, stateStore, promote } = parts('handed-over');
   const earlyResume = new EarlyResume(stateStore, log);
-  expect(earlyResume.hasTimedOut).toBe(false);
   const record = vi.fn(() => Promise.resolve());
   await earlyResume.begin(session, record);
   expect(record).toHaveBeenCalledBefore(promote);
   expect(promote).toHaveBeenCalledExactlyOnceWith('hot', 10, expect.any(Number), 2);
-  expect([earlyResume.isPending, earlyResume.hasTimedOut]).toEqual([true, false]);
-  vi.advanceTimersByTime(300_000);
-  expect(earlyResume.hasTimedOut).toBe(true);
+  expect(earlyResume.isPending).toBe(true);
   earlyResume.end();
-  expect([earlyResume.isPending, earlyResume.hasTimedOut]).toEqual([false, false]);
+  expect(earlyResume.isPending).toBe(false);
 });
 
 test.each([

@@ -44,6 +44,12 @@ test.for<[string, Model, string | null | undefined, string?]>([
   expect(desiredAttributes(given, before, 1).score).toBe(expected);
 });
 
+test('a dead guest is reported only once that is verified', () => {
+  const reportOf = (is_guest_dead: boolean) =>
+    desiredAttributes(model(undefined, { phase: 'lost' }, { is_guest_dead }), null, 1).dead_guest;
+  expect([reportOf(false), reportOf(true)]).toEqual([undefined, '3']);
+});
+
 test('a guest that may outlive its engine keeps the role of a primary', () => {
   const roleOf = (may_run: boolean) =>
     desiredAttributes(model(undefined, { phase: 'lost' }, { may_run }), null, 1).node_state;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { initialModel, type Model } from '../../../src/supervisor/model/model.js';
+import { initialModel, type Model, type Observation } from '../../../src/supervisor/model/model.js';
 import { SCHEDULE, type Job } from '../../../src/supervisor/model/schedule.js';
 
 /** The seconds at which a job runs for the first five times, if the model stays the same from time 0. */
@@ -13,12 +13,23 @@ function runs(job: Job, change: Partial<Model>): number[] {
   return times;
 }
 
+const replica = (connected: boolean) =>
+  ({ engine: { state: 'in-sync', peer: { connected } } }) as Observation;
+const ALONE = { failover_while_busy: true, observation: replica(false) };
+
 test.for<[Job, Partial<Model>, number[]]>([
   ['tick', {}, [1, 2, 3, 4, 5]],
   ['verify', { phase: 'lost' }, [30, 60, 90, 120, 150]],
   ['fencing', {}, []],
   ['fencing', { fencing: 'waiting', link_down_at: -29_400 }, [0, 0.25, 0.5, 1.5, 2.5]],
   ['blocked', { blocked_at: 0 }, [0.25, 0.5, 0.75, 1, 1.25]],
+  ['busy', { ...ALONE, failover_while_busy: false }, []],
+  ['busy', { ...ALONE, operations: ['promote'] }, []],
+  ['busy', { ...ALONE, observation: replica(true) }, []],
+  ['busy', ALONE, [0, 1, 2, 3, 4]],
+  ['busy', { ...ALONE, busy_at: 0 }, [0, 0.25, 0.5, 0.75, 1]],
+  ['unpromoted', ALONE, []],
+  ['unpromoted', { observation: { ...replica(false), resumed_at: 0 } }, [5, 10, 15, 20, 25]],
   ['announce', { unfenced: { node: 'n2', at: 0 } }, [2, 4, 6, 8, 10]],
   ['report', { report_at: 0 }, [0, 0.2, 0.4, 0.6, 0.8]],
   ['report', { report_at: null }, []],

@@ -3,9 +3,25 @@ import { AgentError } from '../../../../src/common/error.js';
 import type { ClusterView, NodeView } from '../../../../src/pacemaker/cluster-view.js';
 import * as dcQuery from '../../../../src/pacemaker/dc-query.js';
 import { sameConstraint, type FencingConstraint } from '../../../../src/pacemaker/fencing-constraint.js';
+import * as pending from '../../../../src/pacemaker/pending-actions.js';
+import * as controller from '../../../../src/pacemaker/report-failure.js';
+import * as fencer from '../../../../src/pacemaker/request-fencing.js';
 import * as tools from '../../../../src/pacemaker/tools.js';
+import * as graph from '../../../../src/pacemaker/transition-graph.js';
 import * as constraints from '../../../../src/pacemaker/update-constraint.js';
 import { after, caller, peerOf, sleep, type NodeName } from './process.js';
+
+const SLOW_START = { resource: 'slow', operation: 'start', node: 'n2' };
+
+/** The scheduler always fences the peer and promotes this node, because safety must not depend on its choice. */
+function takeOverFromPeer(me: NodeName): graph.TransitionGraph {
+  const action = { resource: 'vm1', meta: () => undefined, inputs: () => [] };
+  const actions = [
+    { ...action, kind: 'cluster', operation: 'stonith', node: peerOf(me) },
+    { ...action, kind: 'resource', operation: 'promote', node: me },
+  ] as const;
+  return { actions, fencing_timeout: undefined };
+}
 
 /** Corosync and Pacemaker as the supervisors see them. The cluster splits at most once. */
 export class Cluster {
@@ -14,6 +30,10 @@ export class Cluster {
   /** The node that keeps the quorum. */
   survivor: NodeName = 'n2';
   max_attribute_delay_ms = 50;
+  /** Another action holds Pacemaker up, so it neither fences nor promotes. */
+  is_busy = false;
+  /** The nodes whose supervisors have asked the fencer. */
+  readonly fencing_requests = new Set<NodeName>();
   #constraint: FencingConstraint | undefined;
   /** Each node's copy of the attributes, by `NAME NODE`. */
   readonly #attributes = { n1: new Map<string, string>(), n2: new Map<string, string>() };
@@ -44,6 +64,14 @@ export class Cluster {
     vi.spyOn(dcQuery, 'checkNodeResponds').mockImplementation(
       tool(() => {
         if (this.phase !== 'whole') throw new AgentError('unavailable', 'the peer does not answer');
+      }),
+    );
+    vi.spyOn(pending, 'pendingActions').mockImplementation(tool(() => (this.is_busy ? [SLOW_START] : [])));
+    vi.spyOn(controller, 'controllerState').mockImplementation(tool(() => 'S_TRANSITION_ENGINE'));
+    vi.spyOn(graph, 'nextTransition').mockImplementation(tool(takeOverFromPeer));
+    vi.spyOn(fencer, 'requestFencing').mockImplementation(
+      tool((me) => {
+        this.fencing_requests.add(me);
       }),
     );
     vi.spyOn(constraints, 'placeConstraint').mockImplementation(

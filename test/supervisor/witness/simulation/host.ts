@@ -7,6 +7,7 @@ import * as armingRecord from '../../../../src/state/arming-record.js';
 import { initialState, type DurableState } from '../../../../src/state/durable-state.js';
 import * as launch from '../../../../src/state/launch.js';
 import * as processRecord from '../../../../src/state/process-record.js';
+import type { SupervisorParts } from '../../../../src/supervisor/cluster/parts.js';
 import type { ResourceState } from '../../../../src/supervisor/instance/resource-state.js';
 import { EngineSession } from '../../../../src/supervisor/process/engine-session.js';
 import * as settings from '../../../../src/supervisor/settings/settings-reconciler.js';
@@ -104,8 +105,9 @@ export function mockHosts(hosts: Readonly<Record<NodeName, Host>>, disk: Disk): 
     });
     return Promise.resolve(engine.session as unknown as EngineSession);
   });
-  function reconciler(_parts: unknown, { journal }: ResourceState, witness: WitnessCoordinator) {
+  function reconciler({ store }: SupervisorParts, { journal }: ResourceState, witness: WitnessCoordinator) {
     const reconcile = async () => {
+      store.update({ failover_while_busy: true });
       await journal.configure(disk === 'journal' ? 64 : 0);
       await witness.configure(valuesOf('vm1', { witness: 'w' }));
     };

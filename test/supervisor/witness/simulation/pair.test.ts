@@ -49,6 +49,27 @@ test.for([
   expect(pair[node].engine).toMatchObject({ is_alive: true, writes_disks: true });
 });
 
+test.for([
+  ['n1', 'replicated', 'armed', 'n2', 'before'],
+  ['n1', 'journal', 'armed', 'n2', 'before'],
+  ['n1', 'shared', 'armed', 'n2', 'after'],
+  ['n1', 'replicated', 'unarmed', 'n2', 'after'],
+  ['n2', 'replicated', 'unarmed', 'n1', 'after'],
+] as const)(
+  'if %s is isolated while Pacemaker is busy (disk: %s, %s), %s continues %s the fencing',
+  async ([lost, disk, arming, node, when]) => {
+    const pair = start(1, disk);
+    pair.cluster.is_busy = true;
+    if (arming === 'unarmed') pair.witness.unreachable.add('n1').add('n2');
+    await (arming === 'armed' ? pair.armed() : pair.wait(1000));
+    pair.isolate(lost);
+    await pair.continued(node);
+    expect(pair.cluster.phase === 'fenced' ? 'after' : 'before').toBe(when);
+    await pair.settle();
+    expect([pair.cluster.phase, pair[node].engine]).toMatchObject(['fenced', { writes_disks: true }]);
+  },
+);
+
 test('a pair without its witness disarms, and outdates the replica when the sync link fails', async () => {
   const pair = start(1);
   await pair.armed();
@@ -101,6 +122,7 @@ function faultsOf(pair: Pair, node: NodeName): [string, () => unknown][] {
     'the path to the witness is congested': () => (witness.is_congested = true),
     'the witness restarts': witness.restart.bind(witness),
     'the witness is reverted': witness.revert.bind(witness),
+    'Pacemaker becomes busy or idle': () => (cluster.is_busy = !cluster.is_busy),
     'attributes arrive late': () => (cluster.max_attribute_delay_ms = 2000),
   });
 }
@@ -108,6 +130,7 @@ function faultsOf(pair: Pair, node: NodeName): [string, () => unknown][] {
 test.for([...Array(SEEDS).keys()])('the invariants hold under the faults of seed %i', async (seed) => {
   const pair = start(seed, DISKS[seed % DISKS.length]);
   const faults = [...faultsOf(pair, 'n1'), ...faultsOf(pair, 'n2')];
+  pair.cluster.is_busy = seed % 2 === 1;
   // In the other runs, the faults interrupt the arming.
   if (seed % 4 !== 0) await pair.armed();
   for (let left = 2 + pair.random(6); left > 0; left -= 1)

@@ -7,6 +7,7 @@ import { Witness } from './witness.js';
 
 export const TWO_COPIES = 'both nodes have continued the guest';
 export const TWO_WRITERS = 'both nodes can write to the shared disk';
+const WRONG_FENCING = 'a node has requested the fencing of a member, or without quorum';
 const [STEP_MS, FENCING_MS, WAIT_MS] = [100, 5000, 15_000];
 
 /** A protected guest on n1 with its replica on n2. Each wait throws if an invariant has been violated. */
@@ -19,6 +20,7 @@ export class Pair {
   /** The supervisors' log lines and the faults. */
   readonly history: string[] = [];
   has_sync_link = true;
+  #isFencing = false;
   #now_ms = 0;
   #silence_ms = 0;
   #violation: string | undefined;
@@ -54,11 +56,27 @@ export class Pair {
     if (cluster.phase !== 'whole') return;
     [cluster.phase, cluster.survivor] = ['cut', peerOf(node)];
     after(500 + this.random(1000), () => (cluster.phase = 'split'));
+    if (!cluster.is_busy) this.#fence();
+  }
+
+  #fence(): void {
+    if (this.#isFencing) return;
+    this.#isFencing = true;
+    const node = peerOf(this.cluster.survivor);
     after(FENCING_MS, () => {
       this.note(`${node} is fenced`);
       this[node].powerOff();
-      cluster.phase = 'fenced';
+      this.cluster.phase = 'fenced';
     });
+  }
+
+  /** Only the supervisors act while Pacemaker is busy. */
+  #runPacemaker(): void {
+    const { is_busy, isSplit, survivor, fencing_requests } = this.cluster;
+    if ([...fencing_requests].some((node) => !isSplit || node !== survivor))
+      this.#violation ??= WRONG_FENCING;
+    if (isSplit && (!is_busy || fencing_requests.size > 0)) this.#fence();
+    if (isSplit && !is_busy && survivor === 'n2') this.n2.promote();
   }
 
   /** Cuts the node's sync link and its path to the witness. */
@@ -83,7 +101,7 @@ export class Pair {
       const isHeard = this.has_sync_link && engines.every((one) => one.canReplicate);
       this.#silence_ms = isHeard ? 0 : this.#silence_ms + STEP_MS;
       for (const engine of engines) engine.hear(this.#silence_ms);
-      if (this.cluster.isSplit && this.cluster.survivor === 'n2') this.n2.promote();
+      this.#runPacemaker();
       await vi.advanceTimersByTimeAsync(STEP_MS);
       if (this.#violation !== undefined) throw new Error(this.#violation);
     }
@@ -91,7 +109,7 @@ export class Pair {
 
   /** Waits until a pending fencing has ended and the survivor has had time to act. */
   settle(): Promise<void> {
-    return this.wait(FENCING_MS + 2000);
+    return this.wait(FENCING_MS + (this.cluster.is_busy ? 5000 : 2000));
   }
 
   armed(): Promise<void> {

@@ -1,0 +1,132 @@
+// Pacemaker starts no transition, and so no fencing and no promote, until each running action has ended. The action of
+// another resource can last for minutes. Meanwhile, the supervisor takes the steps that the scheduler has chosen for this
+// VM, and no others:
+//
+// 1. It asks the fencer to fence the lost peer. The controller records the result as it does for its own request.
+// 2. It resumes the replica on the proofs of a promote. Pacemaker's promote later finds the guest running.
+//
+// Both steps may overlap with Pacemaker's own. The fencer merges equal requests, and a promote waits for the resume.
+import { dirname } from 'node:path';
+import { monotonic, wallClock } from '../../common/clock.js';
+import { AgentError, messageOf } from '../../common/error.js';
+import { limits } from '../../common/limits.js';
+import type { Element } from '../../common/xml.js';
+import type { EngineStatus } from '../../engine/messages.js';
+import { scheduledSteps } from '../../fencing/scheduled-steps.js';
+import { isPromotedAfter } from '../../pacemaker/constraints.js';
+import { lastFencings } from '../../pacemaker/fencing-history.js';
+import { describeAction, pendingActions, type PendingAction } from '../../pacemaker/pending-actions.js';
+import { controllerState, IDLE } from '../../pacemaker/report-failure.js';
+import { areAttemptsUsedUp, fencingOptions, requestFencing } from '../../pacemaker/request-fencing.js';
+import { cibConfiguration, fencingHistory } from '../../pacemaker/tools.js';
+import { nextTransition, type GraphAction } from '../../pacemaker/transition-graph.js';
+import type { SupervisorParts } from '../cluster/parts.js';
+import type { FencingCoordinator } from '../fencing/fencing-coordinator.js';
+import type { ResourceState } from '../instance/resource-state.js';
+import type { WitnessCoordinator } from '../witness/witness-coordinator.js';
+import type { Promoter } from './promote.js';
+
+export class BusyFailover {
+  readonly #parts: SupervisorParts;
+  readonly #state: ResourceState;
+  readonly #coordinator: FencingCoordinator;
+  readonly #witness: WitnessCoordinator;
+  readonly #promoter: Promoter;
+  /** When each pending action was first seen, by its description. */
+  #firstSeen = new Map<string, number>();
+  #lastMessage = '';
+
+  constructor(
+    parts: SupervisorParts,
+    state: ResourceState,
+    coordinator: FencingCoordinator,
+    witness: WitnessCoordinator,
+    promoter: Promoter,
+  ) {
+    this.#parts = parts;
+    this.#state = state;
+    this.#coordinator = coordinator;
+    this.#witness = witness;
+    this.#promoter = promoter;
+  }
+
+  /** Runs while the guest may be waiting for Pacemaker. The cheap queries come first, because every VM makes them. */
+  async step(): Promise<void> {
+    const { launch, store } = this.#parts;
+    try {
+      const [pending, fencings] = await Promise.all([pendingActions(), this.#pendingFencings()]);
+      const own = pending.filter(
+        ({ resource, node }) => resource === launch.resource && node === launch.node,
+      );
+      const others = pending.filter((one) => !own.includes(one)).map(describeAction);
+      // If Pacemaker has begun the promotion, its request is about to arrive.
+      const actions = own.some(({ operation }) => operation === 'promote') ? [] : [...others, ...fencings];
+      const now = monotonic();
+      this.#firstSeen = new Map(actions.map((action) => [action, this.#firstSeen.get(action) ?? now]));
+      store.update({ busy_at: actions.length > 0 ? (store.model.busy_at ?? now) : undefined });
+      const [waits_for] = [...this.#firstSeen].find(([, at]) => now - at >= limits.busy_action_ms) ?? [];
+      if (waits_for !== undefined) await this.#overtake(waits_for, pending);
+    } catch (error) {
+      if (!(error instanceof AgentError)) throw error;
+      this.#logOnce(`the failover waits for Pacemaker: ${error.message}`);
+    }
+  }
+
+  /**
+   * The fencing of the primary holds an armed replica up too, if its transition is aborted or runs one action at a time. A new
+   * DC knows of no earlier action, so that fencing may be the only one that shows.
+   */
+  async #pendingFencings(): Promise<string[]> {
+    const { own } = this.#witness.tickets;
+    if (own?.stage !== 'armed' || this.#state.local.seen?.state !== 'in-sync') return [];
+    return isPending(await fencingHistory(), own.peer) ? [`the fencing of ${own.peer}`] : [];
+  }
+
+  async #overtake(waits_for: string, pending: readonly PendingAction[]): Promise<void> {
+    const { launch, paths, log } = this.#parts;
+    const engine = await this.#state.requireSession().status();
+    const peer = engine.peer.node ?? undefined;
+    const { clone, is_peer_lost, is_promotable } = await this.#coordinator.checkFailover(engine);
+    const needsFencing = is_peer_lost && !isPending(await fencingHistory(), peer);
+    if (clone === undefined || !(needsFencing || is_promotable)) return;
+    // The record of an action can outlive it.
+    if (((await controllerState()) ?? IDLE) === IDLE) return;
+    const [graph, cib] = await Promise.all([nextTransition(paths.run_dir), cibConfiguration()]);
+    const { fencings, may_resume } = scheduledSteps(graph, { ...launch, clone }, peer);
+    for (const action of fencings) await this.#fence(action, graph.fencing_timeout, cib, engine, waits_for);
+    // The scheduler takes a pending promote for complete, so its graph lacks that action.
+    const promoting = pending.filter(({ operation }) => operation === 'promote').map((one) => one.resource);
+    if (!is_promotable || !may_resume || isPromotedAfter(cib, clone, promoting)) return;
+    if (await this.#promoter.resumeWhileBusy())
+      log.warn({ waits_for }, 'resumed the guest before its promote, because Pacemaker is busy');
+  }
+
+  /** Does not wait for the fencing, because an armed replica resumes meanwhile. */
+  async #fence(
+    action: GraphAction,
+    timeout: string | undefined,
+    cib: Element,
+    { peer }: EngineStatus,
+    waits_for: string,
+  ): Promise<void> {
+    const [{ paths, store }, { node = '' }] = [this.#parts, action];
+    const [history, lost_ms] = [await fencingHistory(), peer.silence_ms + limits.fencing_tolerance_ms];
+    if (isPending(history, node) || areAttemptsUsedUp(cib, history, node, wallClock() - lost_ms)) return;
+    if (!store.isActive) return;
+    this.#logOnce(`requesting the fencing of ${node}, because Pacemaker waits for ${waits_for}`);
+    // All VMs of this node share the lock.
+    const lock = `${dirname(paths.run_dir)}/.fencing-${encodeURIComponent(node)}`;
+    void requestFencing(lock, fencingOptions(action, timeout, lost_ms)).catch((error: unknown) => {
+      this.#logOnce(`failed to fence ${node}: ${messageOf(error)}`);
+    });
+  }
+
+  #logOnce(message: string): void {
+    if (message !== this.#lastMessage) this.#parts.log.warn(message);
+    this.#lastMessage = message;
+  }
+}
+
+function isPending(history: Element, node: string | undefined): boolean {
+  return lastFencings(history).get(node ?? '')?.status === 'pending';
+}
