@@ -3,6 +3,7 @@ import type { ProtectedGuest } from '../scenarios/protected-guest.js';
 import { adminStepOf } from './admin/plan.js';
 import { AdminSession } from './admin/session.js';
 import type { Arguments } from './arguments.js';
+import { isBusyStep, whileBusy } from './busy.js';
 import { shutDownAndCheckDisk, withWrites } from './databases.js';
 import type { Fault } from './fault.js';
 import { createGuest, hasDisk, type GuestOptions } from './guest.js';
@@ -39,9 +40,11 @@ export async function faultCampaign(guest: ProtectedGuest, wanted: Arguments): P
   }
   return {
     step(number) {
-      const { fault, ...timing } = planOf(seed, number, wanted.fault, wanted);
+      const { fault: planned, ...timing } = planOf(seed, number, wanted.fault, wanted);
+      const is_busy = isBusyStep(number);
+      const fault = is_busy ? whileBusy(planned) : planned;
       const inject = () =>
-        verified(fault, () => injectAndCheckStatus(guest, fault, { ...timing, power_cuts }));
+        verified(fault, () => injectAndCheckStatus(guest, fault, { ...timing, power_cuts, is_busy }));
       return { name: fault.name, holds_ms: timing.holds_ms, inject };
     },
     async finish() {
@@ -74,8 +77,10 @@ export async function witnessCampaign(guest: ProtectedGuest, wanted: Arguments):
   const session = await WitnessSession.start(guest, disk, format);
   return {
     step(number) {
-      const step = witnessStepOf(seed, number, fault, wanted);
-      return { name: step.fault.name, holds_ms: step.holds_ms, inject: () => session.run(step, power_cuts) };
+      const [planned, is_busy] = [witnessStepOf(seed, number, fault, wanted), isBusyStep(number)];
+      const step = is_busy ? { ...planned, fault: whileBusy(planned.fault) } : planned;
+      const inject = () => session.run(step, power_cuts, is_busy);
+      return { name: step.fault.name, holds_ms: step.holds_ms, inject };
     },
     finish: () => session.finish(),
   };

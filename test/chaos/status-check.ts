@@ -1,6 +1,7 @@
 // The invariant of every chaos run: if `kemari status --check` passes, a power cut of the primary or of the secondary
 // leaves the guest reachable on the same connection.
 import { setTimeout as sleep } from 'node:timers/promises';
+import { duringSlowAction } from '../lab/slow-action.js';
 import { waitFor } from '../lab/wait-for.js';
 import type { ProtectedGuest } from '../scenarios/protected-guest.js';
 import { answersAgain, otherSide, type Fault, type FaultContext, type Side } from './fault.js';
@@ -39,6 +40,8 @@ export interface CheckedTiming extends FaultTiming {
   readonly power_cuts: boolean;
   /** The node whose power is cut. Default: the primary. */
   readonly victim?: Side;
+  /** The power cut after the step strikes during a slow action. */
+  readonly is_busy?: boolean;
 }
 
 /** The subset of `kemari status --json` that explains the exit code. */
@@ -169,10 +172,13 @@ export async function checkAfterStep(
   power_cuts: boolean,
   checks?: Checks,
   victim: Side = 'primary',
+  is_busy = false,
 ): Promise<StatusCheck> {
   let gap_ms: number | null = null;
   const begin = async (context: FaultContext) => {
-    gap_ms = await testPromise(context, await waitUntilPassing(guest), power_cuts, victim);
+    const primary = await waitUntilPassing(guest);
+    const test = () => testPromise(context, primary, power_cuts, victim);
+    gap_ms = await (is_busy && power_cuts ? duringSlowAction(guest.lab, test) : test());
     if (!power_cuts) return;
     // One waiting command takes less CPU time from the booting node than polling does.
     await guest.lab
@@ -196,7 +202,7 @@ export async function injectAndCheckStatus(
   timing: CheckedTiming,
 ): Promise<CheckedOutcome> {
   const outcome = await injectChecked(guest, fault, timing);
-  const last_check = await checkAfterStep(guest, timing.power_cuts, undefined, timing.victim);
+  const last_check = await checkAfterStep(guest, timing.power_cuts, undefined, timing.victim, timing.is_busy);
   return { ...outcome, status_checks: [...outcome.status_checks, last_check] };
 }
 

@@ -378,6 +378,19 @@ export const LONG_SUITES: readonly Suite[] = [
     vitest: [scenarios('witness')],
   },
   {
+    name: 'busy',
+    description: 'Failovers while the action of another resource holds Pacemaker up',
+    packages: [...CLUSTER, ...QUORUM_DEVICE],
+    vitest: [scenarios('busy')],
+  },
+  {
+    name: 'busy-pacemaker-3',
+    description: 'The same failovers on Debian 13, with Pacemaker 3.0',
+    packages: [...CLUSTER, ...QUORUM_DEVICE, 'debootstrap'],
+    images: ['debian-13'],
+    vitest: [scenarios('busy-pacemaker-3')],
+  },
+  {
     name: 'faults',
     description: 'Process crashes, hangs and clock changes in a cluster',
     packages: CLUSTER,

@@ -28,6 +28,7 @@ const CASE_FIELDS = [
 
 export const OUTAGE_FIELD_NAMES = [
   ...CASE_FIELDS.map(({ name }) => name),
+  'outage_busy_extra_s',
   'outage_rounds',
   'outage_rounds_waited',
   'outage_saturation_fencings',
@@ -39,6 +40,11 @@ const SATURATION = { unit: '', measure: 'outage-saturation', target: { most: 0 }
 
 export const OUTAGE_FIELDS: readonly Field[] = [
   ...CASE_FIELDS,
+  {
+    name: 'outage_busy_extra_s',
+    title: 'further gap while Pacemaker is busy',
+    ...{ unit: 's', measure: 'outage-busy', target: { most: 3 } },
+  },
   { name: 'outage_rounds', title: 'losses of a primary after tuning', ...ROUNDS },
   { name: 'outage_rounds_waited', title: 'those that waited for fencing', ...ROUNDS, target: { most: 0 } },
   { name: 'outage_saturation_fencings', title: 'fencings under CPU saturation', ...SATURATION },

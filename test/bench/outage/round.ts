@@ -2,6 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { stamp_ms } from '../../demo/cluster-watch.js';
 import { hasJournal } from '../../lab/kemari/journal.js';
+import { beginSlowAction } from '../../lab/slow-action.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { OTHER, WAIT, type OutageCluster } from './cluster.js';
 import { outageOf, type Outage } from './figures.js';
@@ -17,14 +18,18 @@ export interface Round extends Outage {
   readonly summary: string;
 }
 
-/** Returns the outage of the slowest guest. The cluster must be ready. */
-export async function cutPower(cluster: OutageCluster, victim: string): Promise<Round> {
+/**
+ * Returns the outage of the slowest guest. The cluster must be ready.
+ * @param is_busy a slow action holds Pacemaker up until the guests have answered after the fencing
+ */
+export async function cutPower(cluster: OutageCluster, victim: string, is_busy = false): Promise<Round> {
   const { lab, guests, clients } = cluster;
   const survivors = lab.nodes.filter((node) => node !== victim);
   await cluster.placeOther(victim);
   const { dc, instances } = await lab.status(victim);
   const primaries = instances.filter(({ node, role }) => node === victim && role === 'Promoted').length;
 
+  const endSlowAction = is_busy ? await beginSlowAction(lab) : undefined;
   const cut_ms = Date.now();
   await lab.power.crash(victim);
   // Until the fencing has ended, the benchmark starts no process that would compete with the failover.
@@ -42,6 +47,7 @@ export async function cutPower(cluster: OutageCluster, victim: string): Promise<
     await waitFor('the merge of the failover journal', isMerged, { ...WAIT, interval_ms: 100 });
     await answered();
   }
+  await endSlowAction?.();
   const outages = clients.map(({ answers }) => outageOf(answers, cut_ms, fenced_ms));
   const gap_ms = Math.max(...outages.map((one) => one.gap_ms));
   const waited = outages.some((one) => one.waited);

@@ -29,6 +29,7 @@ const LAYOUTS: readonly Layout[] = [
 const PARTS = [
   'outage-secondary',
   'outage-primary',
+  'outage-busy',
   'outage-shared',
   'outage-sync-link',
   'outage-fast',
@@ -57,6 +58,8 @@ class OutageRun {
   readonly #failures: string[] = [];
   readonly #series: Series[] = [];
   readonly #afterSaturation: Outage[] = [];
+  /** One value for each cluster. */
+  readonly #busyExtra_s: number[] = [];
 
   constructor(wanted: Arguments, reporter: Reporter) {
     this.#wanted = wanted;
@@ -69,7 +72,7 @@ class OutageRun {
     const layouts = LAYOUTS.filter(({ name }) => this.#selects(name, LAYOUT_NAMES));
     for (const layout of layouts) {
       const parts = (
-        ['outage-secondary', 'outage-primary', 'outage-sync-link', layout.last_part] as const
+        ['outage-secondary', 'outage-primary', 'outage-busy', 'outage-sync-link', layout.last_part] as const
       ).filter((part) => this.#selects(part));
       await this.#attempt(layout.title, parts, () =>
         this.#on(layout, '', (cluster) => this.#compare(cluster, layout.title, parts)),
@@ -83,6 +86,8 @@ class OutageRun {
     if (layouts.length > 0 && this.#selects('outage-saturation'))
       await this.#attempt('CPU saturation', ['outage-saturation'], () => this.#saturate(layouts));
     recordSeries(this.#results, this.#series, this.#afterSaturation);
+    if (this.#busyExtra_s.length > 0)
+      this.#results.figure('outage_busy_extra_s', Math.max(...this.#busyExtra_s));
     return { results: this.#results, failures: this.#failures };
   }
 
@@ -120,13 +125,15 @@ class OutageRun {
   async #compare(cluster: OutageCluster, title: string, parts: readonly Part[]): Promise<void> {
     const settings = this.#settings;
     const before_ms: number[] = [];
-    for (let index = 0; index < settings.outage_default_rounds; index += 1) {
+    // The busy case has a baseline of its own.
+    const needsBefore = parts.some((part) => part !== 'outage-busy');
+    for (let index = 0; needsBefore && index < settings.outage_default_rounds; index += 1) {
       // Without a witness, both losses wait for the same detection and the same fencing.
       const round = await lose(cluster, index % 2 === 0 ? 'primary' : 'secondary');
       this.#reporter.say(`before ${index + 1}/${settings.outage_default_rounds}: ${round.summary}`);
       before_ms.push(round.gap_ms);
     }
-    this.#results.record(`${title}, before: gap`, 'ms', before_ms);
+    if (needsBefore) this.#results.record(`${title}, before: gap`, 'ms', before_ms);
     const [first] = await cluster.ready();
     this.#results.accel = (await first?.guest.engine(first.primary))?.accel;
 
@@ -162,6 +169,10 @@ class OutageRun {
       await cluster.tune();
       await losePrimaries('primary');
     }
+    if (parts.includes('outage-busy')) {
+      await cluster.tune();
+      await this.#compareBusy(cluster, title);
+    }
     if (parts.includes('outage-shared')) {
       await cluster.tune('--failover-journal');
       const count = Math.ceil(settings.outage_rounds / 2);
@@ -182,6 +193,23 @@ class OutageRun {
       await cluster.tune();
       await measure('ten_vms', settings.outage_ten_vms_rounds, (index) => loseManyPrimaries(cluster, index));
     }
+  }
+
+  /** Alternates between an idle and a busy Pacemaker. The figure is the worst busy gap minus the median idle one. */
+  async #compareBusy(cluster: OutageCluster, title: string): Promise<void> {
+    const count = Math.max(Math.ceil(this.#settings.outage_rounds / 2), 2);
+    const gaps_ms = { idle: [] as number[], busy: [] as number[] };
+    for (let index = 0; index < count; index += 1)
+      for (const kind of ['idle', 'busy'] as const) {
+        // A new DC does not know of the slow action, so only every third round loses the DC.
+        const victim = await placePrimary(cluster, index % 3 === 1 ? 'on the DC' : 'elsewhere');
+        const round = await cutPower(cluster, victim, kind === 'busy');
+        gaps_ms[kind].push(round.gap_ms);
+        await this.#report(cluster, `${kind} ${index + 1}/${count}`, round);
+      }
+    const idle = this.#results.record(`${title}, idle Pacemaker: gap`, 'ms', gaps_ms.idle);
+    const busy = this.#results.record(`${title}, busy Pacemaker: gap`, 'ms', gaps_ms.busy);
+    this.#busyExtra_s.push((busy.most - idle.median) / 1000);
   }
 
   /** Starts a tuned cluster of each layout. They share one period of saturation. */
@@ -222,6 +250,16 @@ async function lose(cluster: OutageCluster, role: 'primary' | 'secondary'): Prom
   return cutPower(cluster, placement?.[role] ?? '');
 }
 
+/** Moves the guest if that is needed, and returns its primary. With three nodes, the third may stay the DC. */
+async function placePrimary(cluster: OutageCluster, where: 'on the DC' | 'elsewhere'): Promise<string> {
+  const [placement] = (await cluster.ready()) as [Placement];
+  const { dc } = await cluster.lab.status('n1');
+  if (dc !== (where === 'on the DC' ? placement.secondary : placement.primary)) return placement.primary;
+  await cluster.switchOver([placement]);
+  await cluster.ready();
+  return placement.secondary;
+}
+
 /** Alternates between the cables of the two nodes. */
 async function loseSyncLink(cluster: OutageCluster, index: number): Promise<Round> {
   const [{ primary, secondary }] = (await cluster.ready()) as [Placement];
@@ -234,12 +272,7 @@ async function losePrimary(cluster: OutageCluster, index: number, count: number)
     await cluster.ready();
     await cluster.limitInstances(index > 0);
   }
-  const placements = await cluster.ready();
-  const { dc } = await cluster.lab.status('n1');
-  const misplaced = placements.filter((one) => (index % 3 === 1 ? one.primary : one.secondary) === dc);
-  if (misplaced.length === 0) return cutPower(cluster, placements[0]?.primary ?? '');
-  await cluster.switchOver(misplaced);
-  return lose(cluster, 'primary');
+  return cutPower(cluster, await placePrimary(cluster, index % 3 === 1 ? 'elsewhere' : 'on the DC'));
 }
 
 /** An even round has half of the primaries on each node. It leaves them all on the victim of the next round. */

@@ -1,5 +1,6 @@
 // Runs one scenario on one cluster.
 import { setTimeout as sleep } from 'node:timers/promises';
+import { beginSlowAction } from '../../lab/slow-action.js';
 import { assertConnectionIntact } from '../../lab/traffic/answers.js';
 import { Traffic } from '../../lab/traffic/traffic.js';
 import { SplitBrainDetector } from '../../scenarios/split-brain-detector.js';
@@ -37,10 +38,12 @@ export async function play(
     roleOfOnlyCopy(site, scenario),
   ];
 
+  const endSlowAction = scenario.is_busy ? await beginSlowAction(lab) : undefined;
   const began_ms = Date.now();
   const endFault = await beginFault(site, cast, scenario.fault);
   await hold(cast, traffic).finally(endFault);
   await sleep(AFTERMATH_MS);
+  await endSlowAction?.();
   const failureOf = (work: Promise<unknown>) =>
     work.then(
       () => undefined,

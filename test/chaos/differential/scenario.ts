@@ -1,6 +1,7 @@
 // Derives each scenario of `--differential` from the seed. A scenario names machines by their role, so that it can be
 // repeated on another cluster. Pure.
 import fc from 'fast-check';
+import { DURING_SLOW_ACTION, isBusyStep } from '../busy.js';
 import { sample } from '../plan.js';
 
 export const TOPOLOGIES = {
@@ -44,6 +45,8 @@ export interface Scenario {
   readonly primary_id: 'lower' | 'higher';
   readonly conditions: readonly Condition[];
   readonly fault: Fault;
+  /** The fault strikes while a slow action holds Pacemaker up. */
+  readonly is_busy?: boolean;
 }
 
 /** A cluster takes a minute to start, so this many consecutive scenarios share a topology. */
@@ -106,7 +109,7 @@ export function scenarioOf(seed: number, number: number): Scenario {
     conditions: fc.tuple(...conditions.slice(turn, turn + 1)),
     fault: faultFor(nodes, qdevice),
   });
-  return sample(scenario, seed, number);
+  return { ...sample(scenario, seed, number), is_busy: isBusyStep(number) };
 }
 
 function describeFault(fault: Fault): string {
@@ -125,11 +128,14 @@ function describeFault(fault: Fault): string {
   }
 }
 
-export function describeScenario({ topology, primary_id, conditions, fault }: Scenario): string {
+export function describeScenario({ topology, primary_id, conditions, fault, is_busy }: Scenario): string {
   const named = conditions.flatMap((one) =>
     'node' in one ? `the ${one.node} is ${one.kind}` : one.kind === 'none' ? [] : one.kind,
   );
-  return [topology, `${primary_id} primary`, ...named, describeFault(fault)].join('; ');
+  return (
+    [topology, `${primary_id} primary`, ...named, describeFault(fault)].join('; ') +
+    (is_busy ? DURING_SLOW_ACTION : '')
+  );
 }
 
 /** Whether the name of a scenario soon after `from` contains `text`. */

@@ -43,7 +43,11 @@ export class WitnessSession {
     return new WitnessSession(guest, witness, await Writers.start(guest, disk));
   }
 
-  async run({ fault, holds_ms }: WitnessStep, power_cuts: boolean): Promise<CheckedOutcome> {
+  async run(
+    { fault, holds_ms }: WitnessStep,
+    power_cuts: boolean,
+    is_busy: boolean,
+  ): Promise<CheckedOutcome> {
     const guest = this.#guest;
     const more = { witness: this.#witness, partitions: new Partitions(guest.lab), writers: this.#writers };
     const step: Fault = {
@@ -58,7 +62,7 @@ export class WitnessSession {
     const outcome = await injectChecked(guest, step, timing, this.#checks());
     if (pair !== false) await this.#assertUnchanged(pair);
     const remarks = await this.#usesSince(before.uses);
-    const last_check = await checkAfterStep(guest, power_cuts, this.#checks());
+    const last_check = await checkAfterStep(guest, power_cuts, this.#checks(), 'primary', is_busy);
     await this.#writers.check(fault.mayReboot === true);
     await this.#assertNoJournal();
     const late_frames = this.#late_frames - before.late_frames;

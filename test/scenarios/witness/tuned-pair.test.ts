@@ -4,8 +4,10 @@ import { nodeOfOthers } from '../../chaos/differential/conditions.js';
 import { play } from '../../chaos/differential/play.js';
 import type { Condition, Scenario } from '../../chaos/differential/scenario.js';
 import { Site } from '../../chaos/differential/site.js';
+import { duringSlowAction } from '../../lab/slow-action.js';
 import { waitFor } from '../../lab/wait-for.js';
-import { useProtectedGuest } from '../hooks.js';
+import { continuesOn, convergesOn, fencings, withDcOn } from '../busy/steps.js';
+import { startTraffic, useProtectedGuest } from '../hooks.js';
 
 const PAIR = { topology: 'two nodes with a device', primary_id: 'higher' } as const;
 /** Half of the promote timeout. A promote that blocks the cluster does so until that timeout. */
@@ -36,6 +38,20 @@ test('the quorum device prefers the node of an unprotected guest to a lower node
   });
   expect([outcome.lost, outcome.fenced]).toEqual([undefined, ['n1']]);
   expect(await site.lab.node('n2').run(['corosync-cmapctl', 'quorum.device.'])).not.toContain('heuristics');
+});
+
+test('the replica resumes before the fencing while a service takes long to start', async () => {
+  const { guest, lab } = site;
+  await site.ready();
+  const { primary, secondary } = await withDcOn(guest, 'secondary');
+  await site.ready();
+  const [traffic, fenced] = [await startTraffic(guest), await fencings(guest)];
+  await duringSlowAction(lab, async () => {
+    await lab.power.crash(primary);
+    await continuesOn(guest, secondary, traffic);
+    expect(await fencings(guest)).toBe(fenced);
+  });
+  await convergesOn(guest, secondary);
 });
 
 /** Cuts the power of an unarmed primary. The promotion must make way, and other resources must recover. */

@@ -1,0 +1,3 @@
+import { armedScenarios } from '../busy/armed.js';
+
+armedScenarios('trixie');

@@ -1,0 +1,3 @@
+import { unarmedScenarios } from '../busy/unarmed.js';
+
+unarmedScenarios('trixie');

@@ -1,0 +1,3 @@
+import { armedScenarios } from './armed.js';
+
+armedScenarios();

@@ -1,0 +1,3 @@
+import { unarmedScenarios } from './unarmed.js';
+
+unarmedScenarios();
