@@ -6,7 +6,7 @@ use std::hint::black_box;
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
 use kemari_engine::guest::dirty::{PageTables, Strategy, Tracker};
 use kemari_engine::limits::PAGE_BYTES;
-use kemari_engine::page_set::PageSet;
+use kemari_engine::support::page_set::PageSet;
 use kemari_engine::sys::memory::{MemoryFile, SharedMapping};
 use kemari_engine::sys::userfault::Userfault;
 

@@ -129,7 +129,7 @@ pub const PORT_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 pub const PORT_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval of the inspections without a link event, for Open vSwitch and for LACP.
 pub const PORT_POLL_INTERVAL: Duration = Duration::from_secs(10);
-/// Largest packet from the guest or the TAP device: a 64 KiB GSO packet plus headers ([`crate::interfaces`]).
+/// Largest packet from the guest or the TAP device: a 64 KiB GSO packet plus headers ([`crate::support::interfaces`]).
 pub const PACKET_MAX_BYTES: usize = 65_600;
 /// Packets forwarded or released per event loop iteration.
 pub const PACKETS_PER_TURN: usize = 64;

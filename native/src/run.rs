@@ -10,9 +10,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use crate::alive::Alive;
 use crate::checkpoint::Statistics;
-use crate::clock::HostClock;
 use crate::control::messages::{Accel as ShownAccel, EngineInfo, Tracker, Transport};
 use crate::control::server::{Callbacks, SetLogLevel};
 use crate::control::{self, Event, SharedStatus, Status};
@@ -25,12 +23,14 @@ use crate::limits::Sizes;
 use crate::link::{Dialer, Key, KeyError, ListenError, Listener};
 use crate::network;
 use crate::release::{AgentServer, Egress, HostDevice};
-use crate::report;
 use crate::respawn::Respawner;
 use crate::role::{Engine, Fatal, LinkRevisions, Next, PeerCaller, Secondary};
 use crate::spec::{Spec, SpecError, TransportChoice};
+use crate::support::alive::Alive;
+use crate::support::clock::HostClock;
+use crate::support::report;
+use crate::support::wake::Wake;
 use crate::sys::process::block_sigterm;
-use crate::wake::Wake;
 
 /// The reason for an unrequested engine exit.
 #[derive(Debug, thiserror::Error)]

@@ -8,7 +8,7 @@ use allocations::allocator_calls;
 use kemari_engine::checkpoint::Staging;
 use kemari_engine::guest::dirty::{Compare, PageTables, Strategy, Tracker};
 use kemari_engine::limits::{PAGE_BYTES, Sizes};
-use kemari_engine::page_set::PageSet;
+use kemari_engine::support::page_set::PageSet;
 use kemari_engine::sys::memory::{MemoryFile, SharedMapping};
 use kemari_engine::sys::userfault::Userfault;
 

@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 
 export const reasonCodes = [
-  // The engine sets these. See native/src/report.rs.
+  // The engine sets these. See native/src/support/report.rs.
   'no-space',
   'foreign-disk',
   'storage-differs',

@@ -7,7 +7,6 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
-use kemari_engine::alive::Alive;
 use kemari_engine::guest::dirty::choice;
 use kemari_engine::guest::qemu::Guest;
 use kemari_engine::guest::{Network, Platform, RunControl, Start, accel};
@@ -16,7 +15,8 @@ use kemari_engine::network;
 use kemari_engine::release::{Device, HostDevice};
 use kemari_engine::selftest::floor;
 use kemari_engine::spec::Spec;
-use kemari_engine::wake::Wake;
+use kemari_engine::support::alive::Alive;
+use kemari_engine::support::wake::Wake;
 use rustix::event::{PollFd, PollFlags, poll};
 
 use super::{Outcome, Times};

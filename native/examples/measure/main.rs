@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use kemari_engine::report;
+use kemari_engine::support::report;
 use serde_json::{Value, json};
 
 #[derive(Parser)]

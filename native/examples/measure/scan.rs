@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use kemari_engine::guest::dirty::{PageTables, Strategy, Tracker};
 use kemari_engine::limits::PAGE_BYTES;
-use kemari_engine::page_set::PageSet;
+use kemari_engine::support::page_set::PageSet;
 use kemari_engine::sys::memory::{MemoryFile, SharedMapping};
 use kemari_engine::sys::userfault::Userfault;
 

@@ -4,7 +4,7 @@ use std::hint::black_box;
 
 use kemari_engine::guest::dirty::{PageTables, Strategy, Tracker};
 use kemari_engine::limits::PAGE_BYTES;
-use kemari_engine::page_set::PageSet;
+use kemari_engine::support::page_set::PageSet;
 use kemari_engine::sys::memory::{MemoryFile, SharedMapping};
 use kemari_engine::sys::pagemap::{Pagemap, Rearm, Region};
 use kemari_engine::sys::userfault::{Mode, Userfault};

@@ -5,9 +5,9 @@
 
 use std::time::{Duration, Instant};
 
-use kemari_engine::interfaces::{frame_of, packet_of};
 use kemari_engine::limits::MIRRORED_INPUTS_MAX_BYTES;
 use kemari_engine::role::ingress_buffer::IngressBuffer;
+use kemari_engine::support::interfaces::{frame_of, packet_of};
 
 const GUEST: [u8; 6] = [0x52, 0x54, 0, 0x6b, 0, 1];
 const OTHER: [u8; 6] = [0x52, 0x54, 0, 0x6b, 0, 2];

@@ -15,7 +15,7 @@ use polyval::universal_hash::UniversalHash;
 use rustix::rand::{GetRandomFlags, getrandom};
 
 use crate::limits::PAGE_BYTES;
-use crate::page_set::PageSet;
+use crate::support::page_set::PageSet;
 use crate::sys::memory::PrefaultedBuffer;
 use crate::wire::limits::BLOCK_BYTES;
 use crate::wire::{Known, page_hash};

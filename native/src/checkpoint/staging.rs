@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use crate::guest::{GuestError, Vm};
 use crate::limits::{PAGE_BYTES, Sizes};
-use crate::page_set::PageSet;
+use crate::support::page_set::PageSet;
 use crate::sys::memory::PrefaultedBuffer;
 use crate::wire::CapturedRun;
 

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::segment::Segment;
-use crate::fault::{Fault, is_injected};
+use crate::support::fault::{Fault, is_injected};
 
 /// Matched bytes that stay available for a retransmission.
 const RETAINED_BYTES: usize = 16 << 10;

@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 use std::mem;
 
-use crate::interfaces::frame_of;
+use crate::support::interfaces::frame_of;
 
 /// The limit of input that waits for the follower.
 const WAITING_BYTES_MAX: u64 = 8 << 20;
@@ -81,7 +81,7 @@ impl InputQueue {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::interfaces::packet_of;
+    use crate::support::interfaces::packet_of;
 
     /// What a socket charges for each packet of [`queue`].
     const CHARGE: u64 = 768;

@@ -3,7 +3,7 @@
 //! The parser accepts only what the comparison understands completely. It rejects IP options, fragments, extension headers and
 //! urgent data. It also rejects unknown TCP options, because Multipath TCP, for example, acknowledges data in an option.
 
-use crate::interfaces::{agent_bytes, frame_of};
+use crate::support::interfaces::{agent_bytes, frame_of};
 
 const MAC_ADDRESSES_BYTES: usize = 12;
 const VLAN_TAG_BYTES: usize = 4;
@@ -44,7 +44,7 @@ pub(super) struct Segment<'a> {
 }
 
 impl<'a> Segment<'a> {
-    /// Parses a packet in the format of [`crate::interfaces`].
+    /// Parses a packet in the format of [`crate::support::interfaces`].
     pub(super) fn parse(packet: &'a [u8]) -> Option<Self> {
         let (interface, frame) = frame_of(packet).filter(|_| agent_bytes(packet).is_none())?;
         let (ethernet, ether_type, network) = split_ethernet(frame)?;

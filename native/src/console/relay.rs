@@ -14,8 +14,8 @@ use rustix::event::{PollFd, PollFlags, poll};
 use rustix::net::{SendFlags, send};
 
 use super::input::Input;
-use crate::rotating_log::{RotatingLog, Rotation};
-use crate::unix_listener::Listener;
+use crate::support::rotating_log::{RotatingLog, Rotation};
+use crate::support::unix_listener::Listener;
 
 /// The defaults of libvirt's virtlogd.
 const ROTATION: Rotation = Rotation {

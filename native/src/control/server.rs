@@ -17,7 +17,7 @@ use super::limits::{
 };
 use super::messages::{Command, ErrorBody, ErrorCode, EventLine, OkBody, Outcome, Reply, Request};
 use super::shared_status::SharedStatus;
-use crate::unix_listener::Listener;
+use crate::support::unix_listener::Listener;
 
 /// The running server. Dropping it flushes queued output for up to half a second, stops the thread and removes the socket.
 #[derive(Debug)]

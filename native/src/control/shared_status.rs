@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::messages::Status;
-use crate::alive::{Alive, millis};
 use crate::disk::JournalHandle;
 use crate::network::Report;
+use crate::support::alive::{Alive, millis};
 
 /// Later than any time, so that no wait results from it.
 const NO_CHECKPOINT: u64 = u64::MAX;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 use super::*;
-use crate::report;
+use crate::support::report;
 
 /// A node whose boot files contain `release`, and whose machine was changed by `edit`.
 fn node(release: &str, edit: impl FnOnce(&mut Value)) -> (TempDir, Registry) {

@@ -40,11 +40,11 @@ use super::writeback::apply::{Stores, replay_for_promotion};
 use super::writeback::pace::Load;
 use super::writeback::write_buffer::WriteBuffer;
 use super::writeback::writes::Writes;
-use crate::alive::Alive;
 use crate::limits::{COPY_STUCK_AFTER, DISK_IO_TIMEOUT, DISK_RETRY_INTERVAL};
 use crate::release::{Acked, Solo};
-use crate::report;
-use crate::wake::Wake;
+use crate::support::alive::Alive;
+use crate::support::report;
+use crate::support::wake::Wake;
 
 /// All disks of one guest.
 #[derive(Debug)]

@@ -19,12 +19,12 @@ use super::frontend::usage::Counters;
 use super::writeback::pace::{Load, Pace};
 use super::writeback::write_buffer::WriteBuffer;
 use super::writeback::writes::Writes;
-use crate::alive::Alive;
 use crate::limits::{
     DISK_DELAY_MAX, DISK_FAILOVER_WAIT, DISK_FAILOVER_WAIT_INTERVAL, DISK_IDLE_FLUSH_INTERVAL,
     DISK_RETRY_INTERVAL, VCPU_STOP_TIME,
 };
-use crate::wake::Wake;
+use crate::support::alive::Alive;
+use crate::support::wake::Wake;
 
 /// How guest writes reach the backends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

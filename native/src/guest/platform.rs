@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::alive::Alive;
 use crate::disk::Bitmap;
 use crate::guest::accel::{self, Accel};
 use crate::guest::dirty::choice::{self, Kind};
 use crate::spec::Spec;
-use crate::wake::Wake;
+use crate::support::alive::Alive;
+use crate::support::wake::Wake;
 
 /// Chosen once, when the engine starts.
 #[derive(Debug, Clone)]

@@ -14,7 +14,7 @@ use crate::guest::blockdev::{self, Blockdev};
 use crate::guest::error::{GuestError, call};
 use crate::limits::{DISK_HOLD_BYTES, TPM_FILE_BYTES};
 use crate::spec::{Disk, DiskBus, DiskFormat, DiskSource, Spec};
-use crate::wake::Wake;
+use crate::support::wake::Wake;
 
 /// QEMU's limit for all flash chips of an x86 machine.
 const FLASH_MAX_BYTES: u64 = 8 << 20;

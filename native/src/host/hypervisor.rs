@@ -13,7 +13,7 @@ use crate::guest::{
 };
 use crate::role::{BufferSizes, SecondaryBuffers};
 use crate::spec::Spec;
-use crate::wake::Wake;
+use crate::support::wake::Wake;
 use crate::wire::Fingerprint;
 
 /// The descriptors that the event loop waits for.

@@ -16,7 +16,6 @@ use std::time::{Instant, SystemTime};
 
 pub use self::hypervisor::HostedVm;
 use crate::checkpoint::ScrubPace;
-use crate::clock::HostClock;
 use crate::compare::Unmatched;
 use crate::definition::Registry;
 use crate::guest::qemu::machine::executable;
@@ -26,8 +25,9 @@ use crate::network;
 use crate::release::{AgentServer, HostDevice};
 use crate::role::{Adoption, BufferSizes, PeerCaller, Ports};
 use crate::spec::{DriveChange, Machine, Spec};
+use crate::support::clock::HostClock;
+use crate::support::wake::Wake;
 use crate::sys::{bridge, memory};
-use crate::wake::Wake;
 use crate::wire::{Fingerprint, negotiate};
 
 /// The first protocol version in which a primary sends its definition.

@@ -17,7 +17,7 @@ use crate::link::{Channel, Link};
 use crate::release::{Egress, HostDevice};
 use crate::role::{Fatal, Interests, PeerLink, Ready, Runtime};
 use crate::spec::Spec;
-use crate::wake::Wake;
+use crate::support::wake::Wake;
 
 impl<G: HostedVm> Runtime for Host<G> {
     type Services = HostServices;

@@ -13,7 +13,7 @@ use super::{Channel, Link, LinkError, Transport, handshake_io, transfer};
 use crate::definition::Registry;
 use crate::limits::{HANDSHAKE_TIMEOUT, REDIAL_PAUSE};
 use crate::spec::{Peer, Spec, TransportChoice};
-use crate::wake::Wake;
+use crate::support::wake::Wake;
 use crate::wire::{ControlKind, Frame, FrameKind, Hello, HelloError, Refuse, Welcome};
 
 /// Why the peer could not be reached.

@@ -223,7 +223,7 @@ fn reject(mut opened: Opened<Channel>, error: LinkError, deadline: Instant) -> L
         LinkError::Frame(_) => RefuseCode::BadHello,
         _ => return error,
     };
-    let message = crate::report::chain(&error);
+    let message = crate::support::report::chain(&error);
     if let Ok(payload) = (Refuse { code, message }).to_payload()
         && opened.send(ControlKind::Refuse, &payload, deadline).is_ok()
     {

@@ -20,9 +20,9 @@ use super::rdma::Presence;
 use super::{Channel, Link, LinkError, Transport, rdma, transfer};
 use crate::definition::{Definition, Registry};
 use crate::limits::{ERROR_LOG_INTERVAL, HANDSHAKE_TIMEOUT};
-use crate::report;
 use crate::spec::{LinkSettings, Spec, TransportChoice};
-use crate::wake::Wake;
+use crate::support::report;
+use crate::support::wake::Wake;
 use crate::wire::{ControlKind, Frame, FrameKind, Hello, Progress, Refuse, RefuseCode, Welcome};
 
 /// Why this host cannot listen.

@@ -22,8 +22,8 @@ use std::time::{Duration, Instant};
 
 use self::heartbeat::{HeartbeatMonitor, Verdict};
 use self::send_limits::Limited;
-use crate::clock::Clock;
 use crate::limits::HEARTBEAT;
+use crate::support::clock::Clock;
 use crate::sys::tcp_info::TcpInfo;
 use crate::wire::limits::{HEADER_BYTES, PROTOCOL_MIN};
 use crate::wire::{

@@ -32,8 +32,8 @@ pub use self::cleanup::Cleanup;
 pub use self::openvswitch::flush_fdb as flush_openvswitch_fdb;
 pub use self::port::Port;
 pub use self::watch::{PortState, PortStatus, Report, Watch};
-use crate::interfaces::Interfaces;
 use crate::spec::Interface;
+use crate::support::interfaces::Interfaces;
 
 /// Opens one port for each interface, in standby. Keep the [`Cleanup`] for as long as the ports are in use.
 ///

@@ -17,11 +17,11 @@ use super::attachment::{Attachment, Finding};
 use super::links::Links;
 use super::port::Port;
 use super::uplink::Reach;
-use crate::alive::millis;
-use crate::interfaces::Interfaces;
 use crate::limits::{PORT_CHECK_INTERVAL, PORT_POLL_INTERVAL, PORT_RETRY_INTERVAL};
+use crate::support::alive::millis;
+use crate::support::interfaces::Interfaces;
+use crate::support::wake::Wake;
 use crate::sys::link_events::LinkEvents;
-use crate::wake::Wake;
 
 /// Whether a port connects the guest to anything beyond this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -10,8 +10,8 @@ mod packet_log;
 
 pub use packet_log::PacketLog;
 
-use crate::fault::{Fault, is_injected};
 use crate::limits::{HOLD_HIGH_WATER_PERCENT, PACKET_MAX_BYTES};
+use crate::support::fault::{Fault, is_injected};
 
 /// Output of the current epoch and of the epochs in flight.
 #[derive(Debug)]

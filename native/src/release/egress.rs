@@ -7,7 +7,7 @@ use super::permit::{Acked, Matched, Promoted, Solo};
 use crate::network::SourceAddress;
 use crate::output_buffer::{OutputBuffer, PacketLog};
 
-/// A non-blocking packet device: the TAP devices or a simulation. See [`crate::interfaces`] for the packet format.
+/// A non-blocking packet device: the TAP devices or a simulation. See [`crate::support::interfaces`] for the packet format.
 pub trait Device {
     /// Name of the device that `packet` is routed to.
     fn name(&self, packet: &[u8]) -> &str;

@@ -6,8 +6,8 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::rc::Rc;
 
 use super::{AgentServer, Device};
-use crate::interfaces::{Interfaces, agent_bytes, packet_of};
 use crate::network::{Port, SourceAddress};
+use crate::support::interfaces::{Interfaces, agent_bytes, packet_of};
 
 /// Routes each packet by its interface number.
 #[derive(Debug)]

@@ -6,8 +6,8 @@ use std::io;
 use crate::checkpoint::{DeltaCache, Staging};
 use crate::limits::{PACKET_MAX_BYTES, Sizes};
 use crate::output_buffer::OutputBuffer;
-use crate::page_set::PageSet;
 use crate::spec::Spec;
+use crate::support::page_set::PageSet;
 use crate::wire::{Assembler, limits};
 
 /// The buffers of the primary's data path.

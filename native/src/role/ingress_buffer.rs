@@ -7,9 +7,9 @@
 
 use std::time::{Duration, Instant};
 
-use crate::interfaces::frame_of;
 use crate::limits::{FDB_FLUSH_INTERVAL, INGRESS_BUFFER_AGE, MIRRORED_INPUTS_MAX_BYTES};
 use crate::output_buffer::PacketLog;
+use crate::support::interfaces::frame_of;
 
 const BROADCAST: [u8; 6] = [0xff; 6];
 /// MAC prefix of IPv6 solicited-node multicast groups (RFC 4291, RFC 2464).

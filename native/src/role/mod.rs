@@ -27,7 +27,6 @@ use std::time::{Duration, Instant, SystemTime};
 use uuid::Uuid;
 
 use crate::checkpoint::{Part, Statistics, Tuning, TuningChange, TuningError};
-use crate::clock::Clock;
 use crate::control::messages::GuestState;
 use crate::control::messages::{PauseParts, PromotionTimes, Quantiles, Totals};
 use crate::control::{
@@ -37,8 +36,9 @@ use crate::disk::WritebackError;
 use crate::guest::{Drives, GuestError, RunState, Start, Vm};
 use crate::limits::Sizes;
 use crate::release::Egress;
-use crate::report::Cause;
 use crate::spec::Spec;
+use crate::support::clock::Clock;
+use crate::support::report::Cause;
 
 pub use buffers::{BufferSizes, PrimaryBuffers, SecondaryBuffers};
 pub use ports::{Adoption, PeerCaller, PeerLink, Ports, Ready};

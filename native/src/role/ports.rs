@@ -5,12 +5,12 @@ use std::time::SystemTime;
 
 use super::{BufferSizes, SecondaryBuffers};
 use crate::checkpoint::ScrubPace;
-use crate::clock::Clock;
 use crate::compare::{Reason, Unmatched};
 use crate::guest::{GuestError, Standby, Start, StartingFollower, TestRestore, Vm};
 use crate::link::{Accept, Dial, IncomingPeer, Link, Transport};
 use crate::release::Device;
 use crate::spec::{DriveChange, Machine, Spec};
+use crate::support::clock::Clock;
 use crate::wire::Fingerprint;
 
 /// All external dependencies of a role.

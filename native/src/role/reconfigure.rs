@@ -10,8 +10,8 @@ use crate::control::messages::{RdmaStatus, Transport};
 use crate::control::{ErrorCode, OkBody, ReplyHandle};
 use crate::guest::RunControl;
 use crate::link::Accept;
-use crate::report;
 use crate::spec::{LinkSettings, Peer, TransportChoice, UserLimits};
+use crate::support::report;
 
 /// Why a link uses TCP from the change of `rdma` until its replacement.
 const OLDER_LINK: &str =

@@ -8,10 +8,10 @@ use uuid::Uuid;
 use super::host_clocks::{Arrival, HostClocks};
 use crate::control::State;
 use crate::disk::Writes;
-use crate::fault::{Fault, is_injected};
 use crate::guest::{CapturedAt, Ram};
 use crate::limits::{APPLY_TURN_PAGES, MIRRORED_INPUTS_MAX_BYTES, PAGE_BYTES};
 use crate::output_buffer::PacketLog;
+use crate::support::fault::{Fault, is_injected};
 use crate::wire::{
     Committed, CompleteTransaction, Content, DeviceState, Header, PageRuns, PagesError,
     ReplicaHeld, device_state_hash, page_hash,

@@ -22,8 +22,8 @@ use crate::guest::dirty::choice::Kind;
 use crate::guest::qemu::Guest;
 use crate::guest::{AfterSave, CapturedAt, Devices, Memory, Platform, Start, Vm};
 use crate::limits::PAGE_BYTES;
-use crate::page_set::PageSet;
 use crate::spec::Spec;
+use crate::support::page_set::PageSet;
 use crate::sys::starved::Starved;
 
 /// The number of checkpoints is limited by the time that their QEMUs take to start.

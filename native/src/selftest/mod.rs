@@ -32,11 +32,11 @@ pub use self::fault::Fault;
 pub use self::results::{Check, Results, Verdict};
 use self::results::{Outcome, Selection};
 use self::test_guest::TestGuest;
-use crate::alive::Alive;
 use crate::guest::dirty::choice;
 use crate::guest::{Platform, accel};
 use crate::run::first_status;
 use crate::spec::{DiskSource, Properties, Spec};
+use crate::support::alive::Alive;
 use crate::sys::namespace;
 
 /// The fewest checkpoints that a slow host loads.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::control::messages::{Accel, Quantiles, Tracker};
-use crate::report::chain;
+use crate::support::report::chain;
 
 /// One property of the host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]

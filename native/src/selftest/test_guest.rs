@@ -13,11 +13,11 @@ use crate::guest::dirty::TrackerError;
 use crate::guest::qemu::Guest;
 use crate::guest::qemu::machine::ram_blocks::RamBlockError;
 use crate::guest::{AfterSave, Devices, GuestError, Network, Platform, RunControl, Start};
-use crate::interfaces::{frame_of, packet_of};
 use crate::limits::{DEVICE_STATE_MAX_BYTES, PACKET_MAX_BYTES};
-use crate::report::chain;
 use crate::spec::Spec;
-use crate::wake::Wake;
+use crate::support::interfaces::{frame_of, packet_of};
+use crate::support::report::chain;
+use crate::support::wake::Wake;
 
 /// Offsets in a frame with a UDP datagram.
 const ETHERTYPE: usize = 12;

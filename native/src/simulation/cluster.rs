@@ -11,7 +11,7 @@ use super::node::Node;
 use super::world::{NODES, World};
 use crate::control::messages::Outcome;
 use crate::control::{Command, ControlOutput, DemoteOutcome, Event, OkBody, PromoteMode, State};
-use crate::fault::{Fault, rarely};
+use crate::support::fault::{Fault, rarely};
 
 /// A command that awaits its reply.
 #[derive(Debug, Clone)]

@@ -8,7 +8,7 @@ use super::invariant::Invariant::{
 };
 use super::seeds::first_violation;
 use super::world::{FIRST_COMPARE_SEED, FIRST_RESYNC_SEED};
-use crate::fault::Fault;
+use crate::support::fault::Fault;
 
 /// Every fault is detected within these seeds, most within the first few hundred.
 const SEEDS: Range<u64> = 0..60_000;

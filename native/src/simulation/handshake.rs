@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use super::network::SimulatedTransport;
 use super::world::{VirtualClock, World};
-use crate::clock::Clock;
 use crate::limits::{HANDSHAKE_TIMEOUT, REDIAL_PAUSE};
 use crate::link::{Accept, Dial, DialError, Dialed, HelloReply, IncomingPeer, Link, LinkError};
 use crate::link::{Opened, parse_hello, parse_hello_reply, queue_hello};
 use crate::spec::{Peer, Spec};
+use crate::support::clock::Clock;
 use crate::wire::{Filled, FrameReader, Hello};
 
 /// A placeholder for error messages. It does not identify a node.

@@ -15,10 +15,10 @@ use super::world::World;
 use crate::checkpoint::Flush;
 use crate::compare::test_packets::Tcp;
 use crate::disk::Storage;
-use crate::fault::{Fault, rarely};
 use crate::guest::{GuestEvent, Start};
 use crate::limits::PAGE_BYTES;
-use crate::page_set::PageSet;
+use crate::support::fault::{Fault, rarely};
+use crate::support::page_set::PageSet;
 
 pub(super) use self::copies::DiskCopy;
 pub(super) use self::disks::{Contents, EMPTY_DISKS, SimulatedDisks};

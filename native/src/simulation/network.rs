@@ -9,8 +9,8 @@ use fastrand::Rng;
 
 use super::tampering::Tampering;
 use super::world::{NODES, World};
-use crate::fault::{Fault, is_injected, rarely};
 use crate::link::Transport;
+use crate::support::fault::{Fault, is_injected, rarely};
 
 /// Bytes recorded per direction for replay into a later connection.
 const RECORDED_BYTES: usize = 32 << 10;

@@ -17,13 +17,11 @@ use super::machine::{
 use super::network::SimulatedTransport;
 use super::oracle::{Promotable, ReplicaReport};
 use super::world::{VirtualClock, World};
-use crate::alive::Alive;
 use crate::checkpoint::{ScrubPace, Statistics, SyncMode};
 use crate::compare::Unmatched;
 use crate::control::{
     Command, ControlOutput, MockControl, PendingCommand, Role as ShownRole, SharedStatus, State,
 };
-use crate::fault::{Fault, rarely};
 use crate::guest::accel::Accel;
 use crate::guest::dirty::choice::Kind;
 use crate::guest::{GuestError, Platform, Start, StartingFollower};
@@ -35,6 +33,8 @@ use crate::role::{
 };
 use crate::run::first_status;
 use crate::spec::{DriveChange, Peer, Spec};
+use crate::support::alive::Alive;
+use crate::support::fault::{Fault, rarely};
 use crate::wire::Fingerprint;
 
 /// The ports of a simulated engine.

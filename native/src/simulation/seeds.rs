@@ -10,7 +10,7 @@ use super::invariant::{Invariant, Violation};
 use super::scenario::run;
 use super::tally::Tally;
 use super::world::{FIRST_COMPARE_SEED, FIRST_RESYNC_SEED};
-use crate::fault::{Fault, INJECTED};
+use crate::support::fault::{Fault, INJECTED};
 
 /// The default seed range. The suite `models` runs more.
 const SEEDS: Range<u64> = 0..1_000;

@@ -11,8 +11,8 @@ use super::machine::{Contents, DiskCopy, EMPTY_DISKS, Machine};
 use super::network::Network;
 use super::oracle::Oracle;
 use crate::checkpoint::Flush;
-use crate::clock::Clock;
-use crate::fault::{Fault, is_injected};
+use crate::support::clock::Clock;
+use crate::support::fault::{Fault, is_injected};
 
 /// Maximum number of hosts.
 pub(super) const NODES: usize = 3;

@@ -9,7 +9,7 @@ fn parse(text: &str) -> Result<Spec, String> {
     let folder = tempfile::tempdir().expect("create a temporary directory");
     let path = folder.path().join("engine.json");
     std::fs::write(&path, text).expect("write");
-    Spec::read(&path).map_err(|error| crate::report::chain(&error))
+    Spec::read(&path).map_err(|error| crate::support::report::chain(&error))
 }
 
 #[test]
@@ -213,7 +213,7 @@ fn boot_source_is_required() {
 #[test]
 fn a_missing_file_is_named() {
     let error = Spec::read(Path::new("/nonexistent/engine.json")).expect_err("missing");
-    assert!(crate::report::chain(&error).contains("/nonexistent/engine.json"));
+    assert!(crate::support::report::chain(&error).contains("/nonexistent/engine.json"));
 }
 
 #[test]

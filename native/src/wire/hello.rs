@@ -8,7 +8,7 @@ use uuid::Uuid;
 use super::cpu_properties::CpuProperties;
 use super::fingerprint::Fingerprint;
 use super::limits::{MAX_HELLO, MESSAGE_MAX_CHARS};
-use crate::report::ReasonCode;
+use crate::support::report::ReasonCode;
 
 /// An invalid handshake payload.
 #[derive(Debug, Error)]

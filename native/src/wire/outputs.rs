@@ -3,7 +3,7 @@
 //! ```text
 //! u32 count, count × { u32 len, len bytes }
 //! ```
-//! Packets are opaque to this format. Each holds an interface number and a network frame ([`crate::interfaces`]).
+//! Packets are opaque to this format. Each holds an interface number and a network frame ([`crate::support::interfaces`]).
 
 use thiserror::Error;
 

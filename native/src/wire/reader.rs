@@ -8,7 +8,7 @@ use super::compression::PayloadDecompressor;
 use super::frame::{Frame, FrameError, Header};
 use super::limits::{HEADER_BYTES, MAX_FRAME_BYTES, READ_MIN_BYTES, READER_BYTES};
 use super::session::NO_SESSION;
-use crate::fault::{Fault, is_injected};
+use crate::support::fault::{Fault, is_injected};
 
 /// The result of [`FrameReader::fill`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

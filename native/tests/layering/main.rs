@@ -12,23 +12,13 @@ use imports::{Graph, Name};
 
 /// A module may import its own layer and those before it. The most specific entry determines a module's layer.
 const LAYERS: &[&[&str]] = &[
+    &["limits", "support", "wire::limits"],
     &[
-        "alive",
-        "clock",
-        "fault",
-        "limits",
-        "log_budget",
-        "report",
-        "rotating_log",
-        "wake",
-        "wire::limits",
-    ],
-    &[
-        "interfaces",
         "output_buffer",
-        "page_set",
+        "support::interfaces",
+        "support::page_set",
+        "support::unix_listener",
         "sys",
-        "unix_listener",
     ],
     &[
         "checkpoint::policy",

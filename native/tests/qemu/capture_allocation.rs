@@ -16,7 +16,7 @@ use kemari_engine::guest::qemu::Guest;
 use kemari_engine::guest::{AfterSave, Devices, GuestEvent, Memory, Network, RunControl};
 use kemari_engine::limits::{PACKET_MAX_BYTES, Sizes};
 use kemari_engine::output_buffer::OutputBuffer;
-use kemari_engine::page_set::PageSet;
+use kemari_engine::support::page_set::PageSet;
 use kemari_engine::wire::{Outgoing, Progress, SendState};
 
 /// Follows the primary's checkpoint sequence.

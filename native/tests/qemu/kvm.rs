@@ -22,8 +22,8 @@ use kemari_engine::guest::dirty::choice::Kind;
 use kemari_engine::guest::qemu::Guest;
 use kemari_engine::guest::{AfterSave, Devices, RunControl};
 use kemari_engine::limits::DEVICE_STATE_MAX_BYTES;
-use kemari_engine::report::chain;
 use kemari_engine::selftest::device_state;
+use kemari_engine::support::report::chain;
 use serde_json::json;
 
 /// Length of each pause.

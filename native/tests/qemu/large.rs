@@ -15,7 +15,7 @@ use crate::common::{Lab, WAIT_TIMEOUT, alone_in_guest_lab, available_mib, eventu
 use kemari_engine::guest::qemu::Guest;
 use kemari_engine::guest::{AfterSave, Devices, Memory, RunControl};
 use kemari_engine::limits::{DEVICE_STATE_MAX_BYTES, PAGE_BYTES};
-use kemari_engine::page_set::PageSet;
+use kemari_engine::support::page_set::PageSet;
 use serde_json::{Value, json};
 
 const MEMORY_MIB: u64 = 16 << 10;

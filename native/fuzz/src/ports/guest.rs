@@ -6,15 +6,15 @@ use std::io;
 use std::rc::Rc;
 use std::time::SystemTime;
 
-use kemari_engine::clock::Clock;
 use kemari_engine::guest::qemu::qmp::QmpError;
 use kemari_engine::guest::{
     AfterSave, CapturedAt, Devices, GuestError, GuestEvent, GuestTime, Memory, Network, RunControl,
     RunState, Vm,
 };
 use kemari_engine::limits::PAGE_BYTES;
-use kemari_engine::page_set::PageSet;
 use kemari_engine::spec::Spec;
+use kemari_engine::support::clock::Clock;
+use kemari_engine::support::page_set::PageSet;
 use kemari_engine::wire::Fingerprint;
 
 use super::pauses::Pauses;

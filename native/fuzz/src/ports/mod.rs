@@ -13,9 +13,7 @@ use std::sync::mpsc::Receiver;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
-use kemari_engine::alive::Alive;
 use kemari_engine::checkpoint::Statistics;
-use kemari_engine::clock::Clock;
 use kemari_engine::control::{EventSender, PendingCommand, SharedStatus};
 use kemari_engine::disk::{
     DiskReplicas, OtherHolders, Storage, TakeOverError, WritebackError, Writes,
@@ -29,6 +27,8 @@ use kemari_engine::release::{Acked, Egress, Solo};
 use kemari_engine::role::{Engine, LinkRevisions, Ports};
 use kemari_engine::run::first_status;
 use kemari_engine::spec::Spec;
+use kemari_engine::support::alive::Alive;
+use kemari_engine::support::clock::Clock;
 use kemari_engine::wire::{FrameReader, limits};
 use uuid::Uuid;
 

@@ -4,12 +4,12 @@ use std::cell::Cell;
 use std::io;
 use std::rc::Rc;
 
-use kemari_engine::clock::Clock;
 use kemari_engine::link::{
     Dial, DialError, Dialed, HelloReply, Link, LinkError, parse_hello_reply,
 };
 use kemari_engine::release::Device;
 use kemari_engine::spec::{Peer, Spec};
+use kemari_engine::support::clock::Clock;
 use kemari_engine::wire::{FrameReader, Hello};
 
 use crate::ports::{ManualClock, READER_BYTES, Wire};

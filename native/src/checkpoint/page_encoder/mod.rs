@@ -23,10 +23,10 @@ use self::lane::{Input, Lane};
 use self::neighbours::Neighbours;
 use super::block_digests::{BlockDigests, PageDigests};
 use super::{DeltaCache, Staging};
-use crate::fault::{Fault, is_injected};
 use crate::guest::Ram;
 use crate::limits::Sizes;
-use crate::page_set::PageSet;
+use crate::support::fault::{Fault, is_injected};
+use crate::support::page_set::PageSet;
 use crate::sys::affinity;
 use crate::wire::{Codec, PageBatch};
 

@@ -2,10 +2,10 @@
 //! link whole once. A page of the paused guest that is not in the checkpoint equals the secondary's (I5).
 
 use crate::checkpoint::block_digests::BlockDigests;
-use crate::fault::{Fault, is_injected};
 use crate::guest::Ram;
 use crate::limits::PAGE_BYTES;
-use crate::page_set::PageSet;
+use crate::support::fault::{Fault, is_injected};
+use crate::support::page_set::PageSet;
 
 const GROUP_PAGES: usize = 64;
 /// The groups that one pause copies, in about a millisecond.

@@ -9,8 +9,8 @@ use crate::checkpoint::{Delays, EncodingName, Tuning};
 use crate::disk::JournalStatus;
 use crate::guest::Suspend;
 use crate::network::PortStatus;
-use crate::report::Cause;
 use crate::spec::Drive;
+use crate::support::report::Cause;
 
 /// The engine's replication role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

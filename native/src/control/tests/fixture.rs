@@ -14,12 +14,12 @@ use tempfile::TempDir;
 use tracing::level_filters::LevelFilter;
 use uuid::Uuid;
 
-use crate::alive::Alive;
 use crate::checkpoint::{Commit, Compression, Flush, SyncMode, Tuning};
 use crate::control::inbox::{EventSender, PendingCommand};
 use crate::control::messages::*;
 use crate::control::server::Callbacks;
 use crate::control::{Server, SharedStatus, server};
+use crate::support::alive::Alive;
 
 /// Timeout for every wait.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);

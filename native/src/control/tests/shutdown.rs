@@ -8,9 +8,9 @@ use rustix::event::{EventfdFlags, eventfd};
 use serde_json::json;
 
 use super::fixture::{Fixture, noop_callbacks, status};
-use crate::alive::Alive;
 use crate::control::messages::*;
 use crate::control::{SharedStatus, server};
+use crate::support::alive::Alive;
 
 #[test]
 fn shutdown_flushes_replies_and_removes_the_socket() {

@@ -17,9 +17,9 @@ use super::protocol::{Command, Outcome, RecordedBackups, Reply, Request, SOCKET_
 use super::session::{LOG_BYTES, MirrorError, Session};
 use crate::disk::backend::store::Store;
 use crate::disk::shared::Shared;
-use crate::report;
-use crate::unix_listener::Listener;
-use crate::wake::Wake;
+use crate::support::report;
+use crate::support::unix_listener::Listener;
+use crate::support::wake::Wake;
 
 const REQUEST_MAX_BYTES: u64 = 16 << 10;
 /// How long a digest request waits for the secondary to open its disk replicas.

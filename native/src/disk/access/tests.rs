@@ -14,7 +14,7 @@ use crate::disk::frontend::server::Medium;
 use crate::disk::{Buffer, Disks, Location, OtherHolders, Storage, Store, chunk_bytes};
 use crate::limits::BACKUPS_RECORDED;
 use crate::release::{Acked, Awaited};
-use crate::wake::Wake;
+use crate::support::wake::Wake;
 use crate::wire::Header;
 
 const BLOCK: usize = 4096;

@@ -30,8 +30,8 @@ use crate::disk::backend::writeback_error::WritebackError;
 use crate::disk::nbd::Export;
 use crate::disk::replication::bitmap::{Bitmap, InFlightWrite};
 use crate::disk::replication::permit::revoke_permit;
-use crate::report;
 use crate::spec::ErrorPolicy;
+use crate::support::report;
 
 const BEGINNING_BYTES: u64 = 1 << 20;
 

@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use crate::report::ReasonCode;
+use crate::support::report::ReasonCode;
 
 /// A failure to store a write that has already completed for the guest. The guest must not continue on this host.
 #[derive(Debug, thiserror::Error)]

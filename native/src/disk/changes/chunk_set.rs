@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use crate::disk::replication::bitmap::{CHUNKS_MAX, chunk_bytes};
-use crate::page_set::PageSet;
+use crate::support::page_set::PageSet;
 
 /// A set of the chunks of a disk. It keeps the size that the disk had when the set was created.
 #[derive(Debug, Clone)]

@@ -14,7 +14,7 @@ use crate::disk::{
     ChangeRecord, ChunkSet, Disks, Location, OtherHolders, Storage, Store, WriteBuffer, Writes,
 };
 use crate::limits::BACKUPS_RECORDED;
-use crate::wake::Wake;
+use crate::support::wake::Wake;
 
 const CHUNK: u64 = 64 << 10;
 /// Not a multiple of the chunk size.

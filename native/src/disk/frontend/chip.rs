@@ -21,7 +21,7 @@ use crate::disk::backend::buffer::Buffer;
 use crate::disk::backend::store_error::StoreError;
 use crate::disk::nbd::{Export, Failure};
 use crate::disk::shared::{Mode, Shared, State};
-use crate::wake::Wake;
+use crate::support::wake::Wake;
 
 /// Reads each image from its open store. An image with pending changes is newer and stays.
 pub fn load(shared: &Shared) -> Result<(), StoreError> {

@@ -15,7 +15,7 @@ use crate::disk::backend::store::Store;
 use crate::disk::writeback::extents::Extents;
 use crate::disk::writeback::writes::Writes;
 use crate::limits::DISK_RETRY_INTERVAL;
-use crate::report;
+use crate::support::report;
 
 /// Where a new journal goes, and how much it may hold.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -11,7 +11,7 @@ use super::record::aligned;
 use super::{JournalError, JournalHandle, JournalSettings};
 use crate::disk::frontend::server::Medium;
 use crate::disk::{Buffer, Content, Disks, Location, Storage, Store, Writes};
-use crate::wake::Wake;
+use crate::support::wake::Wake;
 
 const BLOCK: usize = 4096;
 const BLOCKS: usize = 8;

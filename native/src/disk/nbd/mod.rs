@@ -78,7 +78,7 @@ impl Failure {
     /// Converts a backend error to an NBD error.
     pub fn of_store(error: &io::Error) -> Self {
         match error.kind() {
-            _ if crate::report::is_full(error) => Self::NoSpace,
+            _ if crate::support::report::is_full(error) => Self::NoSpace,
             io::ErrorKind::NotConnected => Self::Shutdown,
             _ => Self::Io,
         }

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use fixedbitset::FixedBitSet;
 
-use crate::page_set::PageSet;
+use crate::support::page_set::PageSet;
 
 /// The dirty chunks of one disk.
 #[derive(Debug)]

@@ -40,7 +40,7 @@ pub struct Choice {
 /// Fails if the requested tracker is unavailable.
 pub fn choose(requested: TrackerPreference, accel: Accel) -> Result<Choice, String> {
     decide(requested, accel, |kind| {
-        probe(kind).map_err(|error| crate::report::chain(&error))
+        probe(kind).map_err(|error| crate::support::report::chain(&error))
     })
 }
 

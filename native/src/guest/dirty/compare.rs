@@ -6,7 +6,7 @@ use std::io;
 use std::ops::ControlFlow;
 
 use crate::limits::PAGE_BYTES;
-use crate::page_set::PageSet;
+use crate::support::page_set::PageSet;
 use crate::sys::memory::{MemoryFile, SharedMapping};
 
 /// Pages to compare between progress callbacks. This takes a few milliseconds.

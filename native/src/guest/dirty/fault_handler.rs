@@ -11,7 +11,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::TrackerError;
 use super::ram_lock::{Cooled, RamLock};
-use crate::wake::Wake;
+use crate::support::wake::Wake;
 
 /// Cooling chunks may use at most 1/N of a CPU.
 const COOLING_SHARE: u32 = 10;

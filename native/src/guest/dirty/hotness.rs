@@ -22,7 +22,7 @@
 
 use std::ops::Range;
 
-use crate::page_set::PageSet;
+use crate::support::page_set::PageSet;
 
 /// The chunk size in pages. A transition covers one chunk, and all write faults wait for it.
 pub const CHUNK_PAGES: usize = 64;

@@ -39,7 +39,7 @@ pub use strategy::Strategy;
 pub use tracked_ram::Counts;
 pub use write_faults::WriteFaults;
 
-use crate::page_set::PageSet;
+use crate::support::page_set::PageSet;
 use crate::sys::memory::{MemoryFile, SharedMapping};
 use crate::wire::CapturedRun;
 

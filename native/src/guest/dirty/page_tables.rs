@@ -13,7 +13,7 @@ use super::tracked_ram::{Counts, Parts, Scanner, TrackedRam};
 use super::write_faults::WriteFaults;
 use super::{Purpose, TrackerError};
 use crate::limits::{QEMU_MAPPINGS, SHARED_MIN_RUNS};
-use crate::page_set::PageSet;
+use crate::support::page_set::PageSet;
 use crate::sys::helpers;
 use crate::sys::memory::{MemoryFile, SharedMapping};
 use crate::sys::pagemap::Pagemap;

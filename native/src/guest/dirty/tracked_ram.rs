@@ -32,7 +32,7 @@ use super::working_set::{self, WorkingSet};
 use super::write_faults::{HandlerLoad, WriteFaults};
 use super::{Purpose, TrackerError};
 use crate::limits::{PAGE_BYTES, REARMED_AT_ONCE_PAGES};
-use crate::page_set::PageSet;
+use crate::support::page_set::PageSet;
 use crate::sys::memory::{PrefaultedBuffer, SharedMapping};
 use crate::sys::pagemap::{Pagemap, Rearm};
 use crate::sys::userfault::Userfault;

@@ -20,7 +20,7 @@ use std::io;
 use std::ops::Range;
 
 use crate::limits::PAGE_BYTES;
-use crate::page_set::PageSet;
+use crate::support::page_set::PageSet;
 use crate::sys::memory::{PrefaultedBuffer, SharedMapping};
 
 /// The set holds one page for this many pages of guest RAM. That includes the guest's page tables, which KVM reports as written

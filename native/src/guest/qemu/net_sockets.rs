@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::guest::error::GuestError;
 use crate::guest::qemu::agent_port::AgentPort;
 use crate::guest::qemu::monitor::Monitor;
-use crate::interfaces::Interfaces;
+use crate::support::interfaces::Interfaces;
 
 /// Combines the output of the NICs and of the guest agent channel into one packet stream.
 pub(in crate::guest) fn gather(

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use crate::disk::Storage;
 use crate::guest::stores;
-use crate::wake::Wake;
+use crate::support::wake::Wake;
 
 const REPORT_INTERVAL: Duration = Duration::from_millis(200);
 

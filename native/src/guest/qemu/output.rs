@@ -9,7 +9,7 @@ use std::thread;
 
 use rustix::event::{PollFd, PollFlags, poll};
 
-use crate::rotating_log::{RotatingLog, Rotation};
+use crate::support::rotating_log::{RotatingLog, Rotation};
 
 const ROTATION: Rotation = Rotation {
     max_bytes: 256 << 10,

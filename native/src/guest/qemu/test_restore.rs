@@ -21,11 +21,11 @@ use crate::guest::qemu::qmp::QmpError;
 use crate::guest::qemu::spawn::{Backends, MonitorSockets, confine, spawn};
 use crate::guest::{TestRestore, stores};
 use crate::limits::QEMU_START_TIMEOUT;
-use crate::report;
 use crate::spec::Spec;
+use crate::support::report;
+use crate::support::wake::Wake;
 use crate::sys::memory::MemoryFile;
 use crate::sys::process::Confinement;
-use crate::wake::Wake;
 
 /// The temporary QEMU of a test restore. It runs asynchronously and signals the caller when the result is ready.
 #[derive(Debug)]

@@ -13,7 +13,7 @@ use super::time::CapturedAt;
 use crate::compare::Unmatched;
 use crate::disk::Load;
 use crate::guest::error::GuestError;
-use crate::page_set::PageSet;
+use crate::support::page_set::PageSet;
 
 /// A follower that starts in the background. `V` is the VM that waits with the replica.
 pub trait StartingFollower<V> {

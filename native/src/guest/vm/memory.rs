@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use super::network::Receive;
 use crate::guest::dirty::{Purpose, WriteFaults};
 use crate::guest::error::GuestError;
-use crate::page_set::PageSet;
+use crate::support::page_set::PageSet;
 use crate::sys::memory::SharedMapping;
 use crate::wire::CapturedRun;
 

@@ -7,7 +7,7 @@ use crate::guest::error::GuestError;
 /// Receives one guest packet during a long operation. See [`Network::receive`].
 pub type Receive<'a> = dyn Fn(&mut [u8]) -> io::Result<Option<usize>> + 'a;
 
-/// The guest's interfaces, as one packet stream in the format of [`crate::interfaces`].
+/// The guest's interfaces, as one packet stream in the format of [`crate::support::interfaces`].
 #[expect(clippy::missing_errors_doc, reason = "documented on `Vm`")]
 pub trait Network {
     /// Takes one packet that the guest sent. Returns `None` if none is waiting.

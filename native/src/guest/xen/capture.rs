@@ -13,7 +13,7 @@ use super::layout::Layout;
 use super::replica::CHUNK_PAGES;
 use crate::guest::error::{GuestError, call};
 use crate::limits::PAGE_BYTES;
-use crate::page_set::PageSet;
+use crate::support::page_set::PageSet;
 use crate::sys::xen::{Domain, LogRead, Mapping};
 
 /// The scan skips this many bytes of an empty bitmap at once.

@@ -12,7 +12,6 @@ use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use serde_json::Value;
 
 use super::keeper::Report;
-use crate::alive::Alive;
 use crate::console::Input;
 use crate::disk::{Disks, Storage};
 use crate::guest::Start;
@@ -29,9 +28,10 @@ use crate::guest::qemu::monitor::state_gate::StateGate;
 use crate::guest::qemu::net_sockets;
 use crate::guest::qemu::output::QemuLog;
 use crate::guest::qemu::spawn::{Backends, spawn};
-use crate::interfaces::Interfaces;
 use crate::limits::QEMU_START_TIMEOUT;
 use crate::spec::{Machine, Spec};
+use crate::support::alive::Alive;
+use crate::support::interfaces::Interfaces;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 

@@ -16,8 +16,8 @@ use super::toolstack::{Keeper, Toolstack};
 use super::vcpus::Vcpus;
 use crate::guest::Start;
 use crate::guest::error::{GuestError, call};
-use crate::report;
 use crate::spec::Spec;
+use crate::support::report;
 use crate::sys::xen::{Domain, HostInfo};
 
 /// Pages that a domain may own beyond its layout: the frames of the host, and what Xen allocates for it.

@@ -10,7 +10,7 @@ use std::ops::Range;
 use super::layout::Layout;
 use crate::guest::Ram;
 use crate::limits::PAGE_BYTES;
-use crate::page_set::PageSet;
+use crate::support::page_set::PageSet;
 use crate::sys::xen::{Domain, Mapping};
 
 /// Pages per mapping. The kernel limits the number of mappings in a process.

@@ -9,8 +9,8 @@ use std::io::{self, Write};
 
 use super::error::XenError;
 use crate::guest::TestRestore;
-use crate::page_set::PageSet;
-use crate::wake::Wake;
+use crate::support::page_set::PageSet;
+use crate::support::wake::Wake;
 
 /// The last byte is the version of the format.
 const MAGIC: u32 = u32::from_le_bytes(*b"KXn1");

@@ -15,9 +15,9 @@ use super::keeper::{self, Report};
 use crate::guest::error::{GuestError, call};
 use crate::limits::{QMP_TIMEOUT, XL_TIMEOUT};
 use crate::spec::{Spec, XenHost, XenMachine};
+use crate::support::unix_listener::Listener;
 use crate::sys::process::spawn_bound;
 use crate::sys::xen::Connection;
-use crate::unix_listener::Listener;
 
 /// The interval between two checks of a running xl.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);

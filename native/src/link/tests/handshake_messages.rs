@@ -54,7 +54,7 @@ fn plaintext_refusal_reports_only_its_code() {
         let bytes = refusal(code, "call 0900-123456 at once");
         theirs.write_all(&bytes).expect("write");
         let error = handshake::call(ours, &tls(folder.path(), 1), deadline()).expect_err("refused");
-        let text = crate::report::chain(&error);
+        let text = crate::support::report::chain(&error);
         assert!(text.contains(reported) && !text.contains("0900"), "{text}");
     }
 }
@@ -127,7 +127,7 @@ fn version_mismatch_over_tls_is_refused_with_local_version() {
             ours.shutdown(Shutdown::Both).expect("hung up");
             answer.join().expect("thread").expect_err("refused")
         });
-        let text = crate::report::chain(&error);
+        let text = crate::support::report::chain(&error);
         assert!(text.contains(&format!("version {version}")), "{text}");
     }
 }
@@ -147,7 +147,7 @@ fn client_reports_server_version_on_mismatch_over_tls() {
         );
         call.join().expect("thread")
     });
-    let text = crate::report::chain(&outcome.expect_err("refused"));
+    let text = crate::support::report::chain(&outcome.expect_err("refused"));
     assert!(text.contains("the peer uses protocol version 99"), "{text}");
 }
 

@@ -138,7 +138,7 @@ fn allowance_delays_a_frame_but_not_a_blocking_write() {
             assert!(!client.awaits_room());
         }
         client
-            .flush_all(&[], TIMEOUT, &crate::clock::HostClock, || {})
+            .flush_all(&[], TIMEOUT, &crate::support::clock::HostClock, || {})
             .expect("flush");
         assert_eq!(next_payload(&mut server), [7; 3000]);
     }

@@ -3,7 +3,7 @@
 use super::*;
 
 fn error_text(outcome: Outcome) -> String {
-    crate::report::chain(&outcome.expect_err("refused"))
+    crate::support::report::chain(&outcome.expect_err("refused"))
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn version_mismatch_is_refused_with_local_version() {
         hello[4..6].copy_from_slice(&version.to_le_bytes());
         for choice in [TransportChoice::Plain, tls(folder.path(), 1)] {
             let (error, reply) = send_raw(&choice, &hello, TIMEOUT);
-            let text = crate::report::chain(&error);
+            let text = crate::support::report::chain(&error);
             assert!(text.contains(&format!("version {version}")), "{text}");
             assert_eq!(&reply[..4], b"KMRI");
             assert_eq!(reply[4..6], limits::FRAME_VERSION.to_le_bytes());
@@ -137,7 +137,8 @@ fn unknown_protocol_is_reported_by_first_byte() {
     for choice in [TransportChoice::Plain, tls(folder.path(), 1)] {
         let (error, reply) = send_raw(&choice, b"GET / HTTP/1.1\r\n\r\n", TIMEOUT);
         assert!(
-            crate::report::chain(&error).contains("not a Kemari engine: its first byte is 0x47")
+            crate::support::report::chain(&error)
+                .contains("not a Kemari engine: its first byte is 0x47")
         );
         assert!(reply.is_empty());
         let (error, _) = send_raw(&choice, b"", TIMEOUT);
@@ -148,7 +149,7 @@ fn unknown_protocol_is_reported_by_first_byte() {
         &[0x16, 3, 1, 0, 4, 1, 0, 0, 0],
         TIMEOUT,
     );
-    assert!(crate::report::chain(&error).contains("TLS failed"));
+    assert!(crate::support::report::chain(&error).contains("TLS failed"));
 }
 
 #[test]

@@ -119,7 +119,7 @@ fn forged_tls_record_closes_link() {
     assert!(ready(&server));
     let error = server.fill().expect_err("forged");
     assert!(
-        crate::report::chain(&error).contains("TLS failed"),
+        crate::support::report::chain(&error).contains("TLS failed"),
         "{error:?}"
     );
 }

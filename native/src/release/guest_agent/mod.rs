@@ -28,7 +28,7 @@ use rustix::event::PollFlags;
 
 use self::client::{Client, Outbox};
 use self::shutdown::Shutdown;
-use crate::unix_listener::Listener;
+use crate::support::unix_listener::Listener;
 
 /// Relays between the socket and the guest. No method blocks.
 #[derive(Debug, Default)]

@@ -10,10 +10,10 @@ use crate::disk::{OtherHolders, Storage, Writes};
 use crate::guest::{Memory, Network, RunControl, Vm};
 use crate::link::{Accept, LinkError};
 use crate::release::{PeerOutdated, Promoted, Solo};
-use crate::report;
 use crate::role::PeerCaller;
 use crate::role::admission::{LocalIdentity, identify};
 use crate::spec::{DriveAction, UserLimits};
+use crate::support::report;
 use crate::wire::RefuseCode;
 
 const ALREADY_HAS_GUEST: &str = "this engine already has the guest";

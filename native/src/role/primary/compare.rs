@@ -9,7 +9,6 @@ use crate::checkpoint::{Flush, SyncMode};
 use crate::compare::{Payoff, Reason, Unmatched};
 use crate::control::messages::CompareStatus;
 use crate::disk::Storage;
-use crate::fault::{Fault, is_injected};
 use crate::guest::Network;
 use crate::limits::{
     COMPARE_BACKLOG_MAX_BYTES, COMPARE_CANDIDATES_MAX, COMPARE_EPOCH_AGE,
@@ -17,6 +16,7 @@ use crate::limits::{
 };
 use crate::link::LinkError;
 use crate::release::{Awaited, Matched};
+use crate::support::fault::{Fault, is_injected};
 use crate::wire::compare::Follow;
 use crate::wire::limits::PROTOCOL_COMPARE;
 use crate::wire::{ControlKind, FrameKind, Header};

@@ -9,10 +9,10 @@ use super::{Demotion, Engine, InitialSync, Mode, Ports, Primary};
 use crate::checkpoint::{Commit, SyncMode};
 use crate::control::{Role, State};
 use crate::disk::Storage;
-use crate::fault::{Fault, is_injected};
 use crate::guest::{Devices, Memory};
 use crate::limits::HEARTBEAT;
 use crate::link::Link;
+use crate::support::fault::{Fault, is_injected};
 use crate::wire::limits::PROTOCOL_SCRUB;
 
 impl<P: Ports> Primary<P> {

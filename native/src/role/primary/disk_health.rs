@@ -4,8 +4,8 @@ use std::time::Instant;
 
 use super::{Engine, Fatal, Ports};
 use crate::disk::Storage;
-use crate::fault::{Fault, is_injected};
-use crate::report::{self, ReasonCode};
+use crate::support::fault::{Fault, is_injected};
+use crate::support::report::{self, ReasonCode};
 
 /// Observed progress and errors of the storage backends.
 #[derive(Debug)]

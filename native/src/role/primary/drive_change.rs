@@ -19,10 +19,10 @@ use std::time::Instant;
 
 use super::{Engine, Execution, Fatal, OutputCommit, Peer, Ports};
 use crate::control::{ErrorCode, OkBody, ReplyHandle};
-use crate::fault::{Fault, is_injected};
 use crate::guest::{Applied, Drives};
 use crate::limits::{MEDIUM_CHANGE_TIMEOUT, TRAY_RETRY_INTERVAL, TRAY_TIMEOUT};
 use crate::spec::{DriveAction, DriveChange};
+use crate::support::fault::{Fault, is_injected};
 use crate::wire::ControlKind;
 use crate::wire::limits::MESSAGE_MAX_CHARS;
 

@@ -3,7 +3,7 @@
 use super::Fatal;
 use crate::guest::GuestError;
 use crate::link::LinkError;
-use crate::report::Cause;
+use crate::support::report::Cause;
 
 /// Why a part could not finish its work. All but `Fatal` end the link and leave the guest running.
 #[derive(Debug)]

@@ -67,7 +67,7 @@ use crate::control::messages::GuestState;
 use crate::control::{Event, Role, State};
 use crate::disk::{DiskReplicas, Storage};
 use crate::guest::{Devices, GuestTime, RunControl};
-use crate::report::ReasonCode;
+use crate::support::report::ReasonCode;
 
 /// Interval at which the event loop publishes its counters.
 const PUBLISH_INTERVAL: Duration = Duration::from_millis(100);

@@ -16,10 +16,10 @@ use std::time::{Duration, Instant, SystemTime};
 use super::{Engine, Peer, Ports};
 use crate::checkpoint::ScrubPace;
 use crate::control::messages::ScrubStatus;
-use crate::fault::{Fault, is_injected};
 use crate::guest::Ram;
-use crate::page_set::PageSet;
 use crate::role::ram_hasher::RamHasher;
+use crate::support::fault::{Fault, is_injected};
+use crate::support::page_set::PageSet;
 use crate::wire::ControlKind;
 use crate::wire::scrub::{Digest, encode_request};
 

@@ -3,8 +3,8 @@
 use super::role_reversal::ReplicaHolder;
 use super::{Engine, Peer, Ports};
 use crate::control::ErrorCode;
-use crate::fault::{Fault, is_injected};
 use crate::role::replica::{Replica, ReplicaState};
+use crate::support::fault::{Fault, is_injected};
 
 /// Why a command is refused, if it is.
 pub type Refusal = Option<(ErrorCode, String)>;

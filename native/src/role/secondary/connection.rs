@@ -4,9 +4,9 @@ use super::machine::handle_mismatch;
 use super::{Connection, Engine, Fatal, Ports, Secondary};
 use crate::guest::{Devices, Start, Vm};
 use crate::link::LinkError;
-use crate::report;
 use crate::role::PeerCaller;
 use crate::role::admission::{Admission, LocalIdentity, admit, mismatch};
+use crate::support::report;
 use crate::wire::{Welcome, negotiate};
 
 impl<P: Ports> Secondary<P> {

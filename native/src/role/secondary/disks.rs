@@ -10,11 +10,11 @@ use crate::control::ErrorCode;
 use crate::disk::{
     JournalSettings, OtherHolders, Storage, Stored, WritebackError, Writes, batch_charge_max,
 };
-use crate::fault::{Fault, is_injected};
 use crate::limits::{DISK_IO_TIMEOUT, PROMOTION_TIMEOUT};
 use crate::link::LinkError;
-use crate::report;
 use crate::role::replica::{Replica, ReplicaState};
+use crate::support::fault::{Fault, is_injected};
+use crate::support::report;
 use crate::wire::{ControlKind, FrameKind, disk_writes};
 
 /// What the local disks have received and stored.

@@ -46,10 +46,10 @@ use super::{
 use crate::control::messages::{GuestState, SyncProgress};
 use crate::control::{ReplyHandle, Role};
 use crate::disk::Storage;
-use crate::fault::{Fault, is_injected};
 use crate::guest::{Devices, Memory, Ram, RunControl, Vm};
 use crate::limits::FORWARD_TIMEOUT;
 use crate::link::LinkError;
+use crate::support::fault::{Fault, is_injected};
 use crate::wire::{Assembler, Fingerprint};
 
 /// The state machine of the node that holds the replica.

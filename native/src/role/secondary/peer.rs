@@ -4,9 +4,9 @@ use super::{Engine, Ports};
 use crate::control::Event;
 use crate::limits::{OUTDATE_NOTICE_TIMEOUT, PEER_QUIET};
 use crate::link::LinkError;
-use crate::report;
 use crate::role::PeerLink;
 use crate::role::replica::{Replica, ReplicaState};
+use crate::support::report;
 use crate::wire::{ControlKind, Encoder};
 
 /// An accepted connection from a primary.

@@ -6,13 +6,13 @@ use super::{Engine, Fatal, Next, Ports, PrimaryBuffers, Secondary, Tracking};
 use crate::control::messages::PromotionTimes;
 use crate::control::{ErrorCode, PromoteMode, ReplyHandle};
 use crate::disk::Storage;
-use crate::fault::{Fault, is_injected};
 use crate::guest::{Devices, Drives, GuestError, Memory, Network, RunControl, Vm};
 use crate::release::{Promoted, Solo};
-use crate::report;
 use crate::role::Primary;
 use crate::role::primary::{PeerReplica, PrimaryInit};
 use crate::role::replica::ReplicaState;
+use crate::support::fault::{Fault, is_injected};
+use crate::support::report;
 
 impl<P: Ports> Secondary<P> {
     /// The first step of a hot promotion: disconnects the old primary and takes over the disks.

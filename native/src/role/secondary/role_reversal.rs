@@ -6,8 +6,8 @@ use super::{Connection, Engine, Peer, Ports};
 use crate::guest::{GuestError, Memory};
 use crate::limits::MIRRORING_BACKLOG_MAX_BYTES;
 use crate::link::LinkError;
-use crate::report;
 use crate::role::replica::{Replica, ReplicaState};
+use crate::support::report;
 use crate::wire::{ControlKind, FrameKind};
 
 /// State of dirty tracking on the target. It must be active before the guest resumes.

@@ -9,7 +9,7 @@
 use super::{Engine, Ports};
 use crate::guest::TestRestore;
 use crate::link::LinkError;
-use crate::report;
+use crate::support::report;
 use crate::wire::FrameKind;
 
 /// The epoch of a finished test restore, and why it failed, if it did.

@@ -13,8 +13,8 @@ use super::disks::{BLOCK_BYTES, BLOCKS, DISK_BYTES, DISKS, SimulatedDisks, put};
 use crate::disk::{
     DiskReplicas, Extents, Identity, ReplicaBitmap, Rest, Storage, Stored, WritebackError, Writes,
 };
-use crate::fault::{Fault, is_injected};
 use crate::simulation::invariant::Invariant;
+use crate::support::fault::{Fault, is_injected};
 
 /// Index of the replicated disk.
 const DISK: usize = 1;

@@ -12,18 +12,18 @@ use std::rc::Rc;
 use std::time::{Duration, SystemTime};
 
 use super::{Machine, QUEUE, SimulatedDisks};
-use crate::clock::Clock;
-use crate::fault::{Fault, rarely};
 use crate::guest::dirty::{Purpose, TrackerError};
 use crate::guest::{
     AfterSave, CapturedAt, Devices, GuestError, GuestEvent, GuestTime, Memory, Network,
     ProgressCallback, Ram, RunControl, RunState, SaveReadiness, Start, Vm,
 };
-use crate::page_set::PageSet;
 use crate::simulation::invariant::Invariant;
 use crate::simulation::stamp::Stamp;
 use crate::simulation::world::{VirtualClock, World};
 use crate::spec::{DriveChange, Spec};
+use crate::support::clock::Clock;
+use crate::support::fault::{Fault, rarely};
+use crate::support::page_set::PageSet;
 use crate::wire::Fingerprint;
 
 pub(in super::super) use self::drives::{medium_after, medium_in};

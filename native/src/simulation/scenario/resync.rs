@@ -3,9 +3,9 @@
 
 use super::switchover::fault_free;
 use super::{Scenario, State, Violation};
-use crate::fault::{Fault, INJECTED};
 use crate::limits::BASE_HOLDER_WAIT;
 use crate::simulation::node::Node;
+use crate::support::fault::{Fault, INJECTED};
 
 const EPISODES: usize = 4;
 /// Rounds in which an episode waits for a state. An earlier fault may have ended the guest.

@@ -25,7 +25,7 @@ use super::pages::PageRuns;
 use super::tally::{Tally, Totals};
 use super::transaction_header::TransactionHeader;
 use crate::disk::Writes;
-use crate::fault::{Fault, is_injected};
+use crate::support::fault::{Fault, is_injected};
 
 pub use complete::{Acknowledgement, Committed, CompleteTransaction, DeviceState};
 pub use violation::Violation;

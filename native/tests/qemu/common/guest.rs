@@ -7,7 +7,7 @@ use kemari_engine::guest::dirty::choice::{self, Kind};
 use kemari_engine::guest::qemu::Guest;
 use kemari_engine::guest::{GuestError, Memory, Platform, Start};
 use kemari_engine::spec::{Spec, TrackerPreference};
-use kemari_engine::wake::Wake;
+use kemari_engine::support::wake::Wake;
 use serde_json::Value;
 
 use super::{Lab, kvm};

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use kemari_engine::interfaces::{agent_bytes, frame_of};
+use kemari_engine::support::interfaces::{agent_bytes, frame_of};
 use kemari_engine::wire::Packets;
 
 use super::GUEST_MACS;

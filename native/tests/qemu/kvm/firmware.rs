@@ -7,7 +7,7 @@ use kemari_engine::guest::accel::Accel;
 use kemari_engine::guest::qemu::Guest;
 use kemari_engine::guest::{AfterSave, Devices, GuestError, RunControl};
 use kemari_engine::limits::DEVICE_STATE_MAX_BYTES;
-use kemari_engine::report::chain;
+use kemari_engine::support::report::chain;
 use serde_json::{Value, json};
 
 use crate::common::engine::bare_spec;

@@ -8,7 +8,7 @@ use kemari_engine::guest::dirty::Purpose;
 use kemari_engine::guest::qemu::Guest;
 use kemari_engine::guest::{AfterSave, Devices, GuestError, Memory, RunControl};
 use kemari_engine::limits::{DEVICE_STATE_MAX_BYTES, PAGE_BYTES};
-use kemari_engine::page_set::PageSet;
+use kemari_engine::support::page_set::PageSet;
 
 use crate::allocations::allocator_calls;
 use crate::common::guest::track;

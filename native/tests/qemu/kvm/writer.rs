@@ -9,7 +9,7 @@ use kemari_engine::guest::accel::Accel;
 use kemari_engine::guest::dirty::choice::Kind;
 use kemari_engine::guest::qemu::Guest;
 use kemari_engine::limits::PAGE_BYTES;
-use kemari_engine::report::chain;
+use kemari_engine::support::report::chain;
 use serde_json::{Value, json};
 
 use crate::common::Lab;

@@ -5,8 +5,8 @@ use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::process::Command;
 
-use kemari_engine::interfaces::Interfaces;
 use kemari_engine::network::{self, Cleanup, Port, Watch};
+use kemari_engine::support::interfaces::Interfaces;
 use kemari_engine::sys::interface::Tap;
 use serde_json::{Value, json};
 

@@ -12,7 +12,7 @@ use kemari_engine::guest::dirty::choice::Kind;
 use kemari_engine::guest::qemu::Guest;
 use kemari_engine::guest::{AfterSave, Devices, Memory, RunControl};
 use kemari_engine::limits::{DEVICE_STATE_MAX_BYTES, PAGE_BYTES};
-use kemari_engine::page_set::PageSet;
+use kemari_engine::support::page_set::PageSet;
 use serde_json::json;
 
 const CHECKPOINTS: usize = 100;

@@ -105,7 +105,7 @@ fn failed_read_of_a_replicated_disk_waits_for_a_failover_and_marks_the_range() {
         store.with_bitmap(Arc::new(marks.expect("create")))
     });
     let read = || disks.device(0).read(0, &mut Buffer::new(BLOCK));
-    let alive = crate::alive::Alive::default();
+    let alive = crate::support::alive::Alive::default();
     disks.work().report_to(&alive);
     disks.mark_clean();
     assert_eq!(read(), Err(Failure::Io));

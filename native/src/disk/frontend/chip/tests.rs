@@ -4,7 +4,7 @@ use tempfile::NamedTempFile;
 
 use super::*;
 use crate::disk::{Location, OtherHolders, Store};
-use crate::wake::Wake;
+use crate::support::wake::Wake;
 
 const BLOCK: usize = 4096;
 

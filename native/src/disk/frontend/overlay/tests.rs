@@ -6,7 +6,7 @@ use tempfile::NamedTempFile;
 use super::*;
 use crate::disk::writeback::pace::Pace;
 use crate::disk::{Location, OtherHolders};
-use crate::wake::Wake;
+use crate::support::wake::Wake;
 
 const BLOCK: usize = 4096;
 const BYTES: u64 = 2 * BLOCK as u64;

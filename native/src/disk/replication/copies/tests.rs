@@ -13,7 +13,7 @@ use crate::disk::frontend::server::Medium;
 use crate::disk::replication::bitmap::Contents;
 use crate::disk::{Bitmap, Disks, Location, Storage, Store, batch_charge_max};
 use crate::release::{Acked, Awaited, Solo};
-use crate::wake::Wake;
+use crate::support::wake::Wake;
 use crate::wire::Header;
 use crate::wire::disk_writes::{decode, encode_contiguous};
 

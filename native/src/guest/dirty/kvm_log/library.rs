@@ -9,7 +9,7 @@ use std::time::Duration;
 use kemari_dirty_log::{Channel, Message};
 
 use crate::guest::dirty::TrackerError;
-use crate::page_set::PageSet;
+use crate::support::page_set::PageSet;
 
 /// The connection to the library of one QEMU.
 #[derive(Debug)]
@@ -102,7 +102,7 @@ fn failed(step: &'static str) -> impl FnOnce(io::Error) -> TrackerError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::chain;
+    use crate::support::report::chain;
     use crate::sys::descriptor::packet_pair;
 
     const PAGES: usize = 10_000;

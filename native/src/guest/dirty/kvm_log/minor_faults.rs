@@ -12,9 +12,9 @@ use crate::guest::dirty::TrackerError;
 use crate::guest::dirty::fault_handler::{self, FaultHandler, Ready};
 use crate::guest::dirty::layout::Layout;
 use crate::guest::dirty::write_faults::WriteFaults;
-use crate::page_set::PageSet;
+use crate::support::page_set::PageSet;
+use crate::support::wake::Wake;
 use crate::sys::userfault::{Mode, Userfault};
-use crate::wake::Wake;
 
 /// Shared by the collecting thread and the fault handler.
 #[derive(Debug)]

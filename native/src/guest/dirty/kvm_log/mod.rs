@@ -33,7 +33,7 @@ use super::working_set::{self, UNPROTECTED_MAX_PAGES, WorkingSet};
 use super::write_faults::WriteFaults;
 use super::{Purpose, TrackerError};
 use crate::limits::{PAGE_BYTES, REARMED_AT_ONCE_PAGES};
-use crate::page_set::PageSet;
+use crate::support::page_set::PageSet;
 use crate::sys::memory::{MemoryFile, SharedMapping};
 
 /// The working set holds at most 1/N of a small guest's pages, which keeps the whole tracker below 1% of RAM. A larger set would

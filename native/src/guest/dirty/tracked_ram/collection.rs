@@ -11,7 +11,7 @@ use crate::guest::dirty::layout::Span;
 use crate::guest::dirty::working_set::UNPROTECTED_MAX_PAGES;
 use crate::guest::dirty::{Purpose, TrackerError};
 use crate::limits::{SCAN_REGIONS, SHARED_MIN_RUNS};
-use crate::page_set::PageSet;
+use crate::support::page_set::PageSet;
 use crate::sys::helpers;
 use crate::sys::pagemap::{Pagemap, Rearm, Region};
 
@@ -175,7 +175,7 @@ mod tests {
         assert_eq!(step(4096, 8192).expect("progress"), 8192);
         for walked in [0, 4096] {
             let error = step(4096, walked).expect_err("no progress");
-            assert!(crate::report::chain(&error).contains("0x1000"));
+            assert!(crate::support::report::chain(&error).contains("0x1000"));
         }
     }
 }

@@ -5,8 +5,8 @@ use std::io;
 use serde_json::Value;
 
 use crate::guest::qemu::monitor::Monitor;
-use crate::report;
 use crate::spec::{HostTuning, SchedulerPolicy, ThreadTuning};
+use crate::support::report;
 use crate::sys::affinity::{pin, set_scheduler, threads};
 
 /// A failure is only logged. The nodes may have different CPUs, and that must not prevent a failover.

@@ -3,8 +3,8 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-use crate::alive::Alive;
 use crate::disk::IoState;
+use crate::support::alive::Alive;
 
 /// Minimum interval between warnings.
 const LOG_INTERVAL: Duration = Duration::from_mins(1);

@@ -31,7 +31,7 @@ use crate::guest::qemu::monitor::run_state::INTERNAL_ERROR;
 use crate::guest::qemu::monitor::state_gate::StateGate;
 use crate::guest::qemu::qmp::{Qmp, QmpError, Ticket};
 use crate::limits::QMP_TIMEOUT;
-use crate::log_budget::LogBudget;
+use crate::support::log_budget::LogBudget;
 
 const STOP: &str = "stop";
 const CONT: &str = "cont";

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use crate::guest::qemu::monitor::Monitor;
 use crate::guest::qemu::qmp::QmpError;
 use crate::limits::VNC_PORTS;
-use crate::report;
 use crate::spec::{Password, Vnc};
+use crate::support::report;
 
 /// Starts the listener and logs the result.
 pub(crate) fn start(monitor: &mut Monitor, vnc: Vnc, password: Option<&Password>) {

@@ -15,9 +15,9 @@ use crate::guest::qemu::machine::{fingerprint, medium};
 use crate::guest::qemu::monitor::drives::{LargerNode, change_medium};
 use crate::guest::qemu::qmp::QmpError;
 use crate::guest::{Applied, Drives, Platform, Standby, stores};
-use crate::report;
 use crate::spec::{Drive, DriveAction, DriveChange, Machine, Spec};
-use crate::wake::Wake;
+use crate::support::report;
+use crate::support::wake::Wake;
 use crate::wire::Fingerprint;
 
 /// The current drives of a QEMU, and the change in progress.

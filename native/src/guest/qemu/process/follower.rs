@@ -19,9 +19,9 @@ use crate::guest::qemu::monitor::rollback::Rollback;
 use crate::guest::qemu::repair;
 use crate::guest::{CapturedAt, Follower, Memory, Network, RunControl, StartingFollower, Vm};
 use crate::limits::PAGE_BYTES;
-use crate::page_set::PageSet;
-use crate::report;
 use crate::spec::{Machine, Spec};
+use crate::support::page_set::PageSet;
+use crate::support::report;
 use crate::wire::Fingerprint;
 
 const LOG: &str = "qemu-follower.log";

@@ -8,7 +8,7 @@ use crate::guest::error::GuestError;
 use crate::guest::qemu::net_sockets::receive;
 use crate::guest::{Memory, ProgressCallback};
 use crate::limits::PAGE_BYTES;
-use crate::page_set::PageSet;
+use crate::support::page_set::PageSet;
 use crate::sys::memory::SharedMapping;
 use crate::wire::CapturedRun;
 

@@ -50,12 +50,12 @@ use crate::guest::qemu::test_restore::QemuTestRestore;
 use crate::guest::qemu::tpm::Tpm;
 use crate::guest::stores;
 use crate::guest::{Start, Vm};
-use crate::interfaces::Interfaces;
 use crate::spec::{Machine, Password, Spec, Vnc};
+use crate::support::interfaces::Interfaces;
+use crate::support::wake::Wake;
 use crate::sys::core_dump;
 use crate::sys::memory::{MemoryFile, SharedMapping};
 use crate::sys::memory_lock::MemoryLock;
-use crate::wake::Wake;
 use crate::wire::Fingerprint;
 
 /// Log files in the runtime directory. The active QEMU and a standby QEMU each use one.

@@ -13,9 +13,9 @@ use super::{Guest, LOGS};
 use crate::guest::allocation::Use;
 use crate::guest::error::{GuestError, call};
 use crate::guest::{Platform, Standby, Vm};
-use crate::report;
 use crate::spec::Spec;
-use crate::wake::Wake;
+use crate::support::report;
+use crate::support::wake::Wake;
 use crate::wire::Fingerprint;
 
 /// A standby QEMU that starts in the background.

@@ -21,7 +21,7 @@ use crate::guest::tpm::protocol::{
 use crate::guest::tpm::state_file::{BLOB_MAX_BYTES, next_write};
 use crate::guest::tpm::{Swtpm, TpmError};
 use crate::limits::TPM_PROBE_INTERVAL;
-use crate::report;
+use crate::support::report;
 use crate::sys::descriptor;
 
 const SUCCESS: [u8; 4] = [0; 4];

@@ -11,7 +11,7 @@ use crate::guest::error::{GuestError, call};
 use crate::guest::xen::replica::Replica;
 use crate::guest::{Memory, ProgressCallback};
 use crate::limits::{PAGE_BYTES, XEN_COUNT_INTERVAL};
-use crate::page_set::PageSet;
+use crate::support::page_set::PageSet;
 use crate::sys::xen::LogRead;
 
 impl Memory for Guest {

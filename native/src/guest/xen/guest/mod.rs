@@ -28,7 +28,7 @@ use crate::guest::qemu::machine::fingerprint;
 use crate::guest::qemu::machine::identity::Identity;
 use crate::guest::{Drives, GuestEvent, Launch, Start, Vm, stores};
 use crate::spec::{Drive, DriveChange, Spec};
-use crate::wake::Wake;
+use crate::support::wake::Wake;
 use crate::wire::Fingerprint;
 
 /// A Xen HVM guest. Dropping it destroys the domain.

@@ -8,8 +8,8 @@ use std::time::Duration;
 use super::encoding::Encoded;
 use super::{Capture, Checkpoints};
 use crate::checkpoint::{NewPages, SyncMode};
-use crate::fault::{Fault, is_injected};
 use crate::role::primary::{Engine, Fatal, Peer, Ports};
+use crate::support::fault::{Fault, is_injected};
 use crate::wire::limits::PROTOCOL_BATCHES;
 
 /// Queued bytes of an unfinished transaction that are worth a write of their own. Each write costs a system call, a TLS record

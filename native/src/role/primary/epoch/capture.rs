@@ -15,12 +15,12 @@ use super::pre_copy::PreCopy;
 use super::{Checkpoints, Pages};
 use crate::checkpoint::{Commit, Part};
 use crate::control::messages::PausedFor;
-use crate::fault::{Fault, is_injected};
 use crate::guest::{Devices, GuestError, Memory, RunControl, SaveReadiness};
 use crate::link::LinkError;
 use crate::release::{Awaited, Solo};
 use crate::role::primary::execution::Pause;
 use crate::role::primary::{Engine, Failure, Fatal, Ports};
+use crate::support::fault::{Fault, is_injected};
 use crate::wire::TransactionHeader;
 
 impl<P: Ports> Checkpoints<'_, P> {

@@ -8,11 +8,11 @@ use crate::checkpoint::{
     Compression, DrainRate, EncodingSelector, LinkRate, NewPages, Transfer,
     UNKNOWN_LINK_NS_PER_BYTE,
 };
-use crate::fault::{Fault, is_injected};
 use crate::limits::SLOW_ACK;
 use crate::link::Link;
 use crate::role::primary::output_commit::InFlight;
 use crate::role::primary::{Engine, Ports};
+use crate::support::fault::{Fault, is_injected};
 
 /// The encoding of the pages of one checkpoint.
 #[derive(Debug, Clone, Copy, Default)]

@@ -21,10 +21,10 @@ use super::{
     Comparison, Engine, Execution, IdleDetector, Ingress, OutputCommit, Peer, Ports, Scrub,
 };
 use crate::checkpoint::{Compression, EncodingSelector, PageEncoder, Staging};
-use crate::fault::{Fault, is_injected};
 use crate::guest::{GuestError, Memory, Vm};
-use crate::page_set::PageSet;
 use crate::role::buffers::CaptureBuffers;
+use crate::support::fault::{Fault, is_injected};
+use crate::support::page_set::PageSet;
 
 /// Takes checkpoints, with the parts that it borrows for that.
 pub struct Checkpoints<'a, P: Ports> {

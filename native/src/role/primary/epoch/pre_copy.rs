@@ -5,10 +5,10 @@
 //! more than the copy.
 
 use super::{Capture, Checkpoints, Pages};
-use crate::fault::{Fault, is_injected};
 use crate::guest::Memory;
 use crate::guest::dirty::Purpose;
 use crate::role::primary::{Engine, Failure, Ports};
+use crate::support::fault::{Fault, is_injected};
 
 /// Comparing this many pages costs about as much as capturing one.
 const COMPARISONS_PER_COPY: usize = 2;

@@ -4,13 +4,13 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use super::Checkpoints;
-use crate::clock::Clock;
 use crate::disk::Storage;
-use crate::fault::{Fault, is_injected};
 use crate::guest::dirty::Purpose;
 use crate::guest::{GuestError, Memory};
 use crate::limits::{FROZEN_EPOCHS, IDLE_PAGES_MAX, NET_SOCKET_BYTES};
 use crate::role::primary::{Engine, Failure, Fatal, Ports};
+use crate::support::clock::Clock;
+use crate::support::fault::{Fault, is_injected};
 
 /// The limits that apply to the current epoch.
 #[derive(Debug, Clone, Copy)]

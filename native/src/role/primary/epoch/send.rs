@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 use super::batches::flush_early;
 use super::{Checkpoints, Pages};
 use crate::disk::{DiskReplicas, Rest};
-use crate::fault::{Fault, is_injected};
 use crate::guest::{Devices, GuestError};
 use crate::link::LinkError;
 use crate::release::Awaited;
 use crate::role::primary::{Engine, Failure, Ports};
+use crate::support::fault::{Fault, is_injected};
 use crate::wire::TransactionHeader;
 
 /// Interval between progress reports while a disk read is blocked.

@@ -6,10 +6,10 @@ use super::Execution;
 use crate::control::ReplyHandle;
 use crate::control::messages::CrashKind;
 use crate::guest::{RunControl, RunState};
-use crate::log_budget::LogBudget;
 use crate::role::primary::{Engine, Fatal, Ports};
 use crate::role::report_run_state;
 use crate::spec::{CrashAction, WatchdogAction};
+use crate::support::log_budget::LogBudget;
 
 /// The guest can cause these events at will.
 static RESETS: LogBudget = LogBudget::new();

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant, SystemTime};
 use super::Execution;
 use crate::checkpoint::Stopwatch;
 use crate::control::messages::PausedFor;
-use crate::fault::{Fault, is_injected};
 use crate::guest::{AfterSave, Devices, GuestError, RunControl};
 use crate::role::primary::{Engine, Ports};
+use crate::support::fault::{Fault, is_injected};
 
 /// The reasons for which the guest is paused. It resumes when none is set.
 #[expect(clippy::struct_excessive_bools, reason = "the reasons are independent")]

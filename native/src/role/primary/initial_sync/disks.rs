@@ -6,8 +6,8 @@ use super::throttle::Round;
 use super::{InitialSync, as_f64};
 use crate::disk::{DiskReplicas, ReplicaBitmap};
 use crate::limits::{COPY_REST_BYTES, PAGE_BYTES};
-use crate::report;
 use crate::role::primary::{Checkpoints, Engine, Failure, Ports};
+use crate::support::report;
 use crate::wire::ControlKind;
 use crate::wire::disk_copies::encode_copies;
 

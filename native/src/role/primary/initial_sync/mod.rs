@@ -22,12 +22,12 @@ use super::{Checkpoints, Engine, Failure, Ports};
 use crate::checkpoint::Compression;
 use crate::control::messages::SyncProgress;
 use crate::disk::{ReplicaBitmap, Storage};
-use crate::fault::{Fault, is_injected};
 use crate::guest::dirty::Purpose;
 use crate::guest::{Devices, Memory, SaveReadiness};
 use crate::limits::PAGE_BYTES;
 use crate::link::SendLimits;
-use crate::page_set::PageSet;
+use crate::support::fault::{Fault, is_injected};
+use crate::support::page_set::PageSet;
 
 /// Pre-copy ends when the remaining pages fit in this fraction (1/N) of the staging area.
 const REST_DIVISOR: usize = 4;

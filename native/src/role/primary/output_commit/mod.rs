@@ -25,12 +25,12 @@ use self::timing::record_output_delay;
 use super::{Engine, Ports};
 use crate::checkpoint::Flush;
 use crate::disk::{Storage, Writes};
-use crate::fault::{Fault, is_injected};
-use crate::interfaces::agent_bytes;
 use crate::limits::OVERLAP_OUTPUT_BYTES;
 use crate::link::LinkError;
 use crate::output_buffer::OutputBuffer;
 use crate::release::{Acked, Awaited, Device, Egress, Matched, Solo};
+use crate::support::fault::{Fault, is_injected};
+use crate::support::interfaces::agent_bytes;
 use crate::wire::{FrameKind, Header};
 
 /// Owns the buffered output and the permits to release it.

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use super::OutputCommit;
-use crate::clock::Clock;
 use crate::role::primary::{Engine, Ports};
+use crate::support::clock::Clock;
 
 impl OutputCommit {
     /// Records that packets were buffered at `now`.

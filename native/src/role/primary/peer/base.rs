@@ -8,9 +8,9 @@ use std::time::Instant;
 use uuid::Uuid;
 
 use super::Peer;
-use crate::fault::{Fault, is_injected};
 use crate::limits::BASE_HOLDER_WAIT;
 use crate::role::primary::{Engine, Ports};
+use crate::support::fault::{Fault, is_injected};
 use crate::wire::{ReplicaHeld, Welcome};
 
 /// What the primary knows about a replica on another node.

@@ -10,13 +10,13 @@ use super::ack_timeout::AckTimeout;
 use super::delay::DelayMeter;
 use super::dial_errors::DialErrors;
 use crate::control::Status;
-use crate::fault::{Fault, is_injected};
 use crate::guest::Vm;
 use crate::limits::{RELINK_PAUSE, WRONG_PEER_BACKOFF};
 use crate::link::{Dial, DialError};
-use crate::report::{self, Cause, ReasonCode};
 use crate::role::primary::{Engine, Execution, OutputCommit, PeerLink, Ports};
 use crate::spec::Machine;
+use crate::support::fault::{Fault, is_injected};
+use crate::support::report::{self, Cause, ReasonCode};
 use crate::wire::limits::{PROTOCOL_MAX, PROTOCOL_MIN, PROTOCOL_TPM};
 use crate::wire::{Hello, HelloRole, RefuseCode, Welcome};
 

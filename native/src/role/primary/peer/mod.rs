@@ -27,11 +27,11 @@ use self::probe::Probe;
 use self::reconnect::Reconnect;
 use super::{Engine, Execution, OutputCommit, PeerLink, Ports};
 use crate::control::Event;
-use crate::fault::{Fault, is_injected};
 use crate::limits::PEER_QUIET;
 use crate::link::LinkError;
 use crate::release::PeerOutdated;
 use crate::spec;
+use crate::support::fault::{Fault, is_injected};
 use crate::wire::{Header, Welcome};
 
 /// Interval at which the `PeerOutdated` event is repeated until the supervisor acts on it.

@@ -20,9 +20,9 @@ use crate::guest::{CapturedAt, Memory, RunControl, Standby};
 use crate::limits::{
     PAGE_BYTES, SWAP_PREPARATION_ACK_TIMEOUTS, SWAP_PREPARATION_BASE, SWAP_PREPARATION_PER_GIB,
 };
-use crate::report;
 use crate::role::primary::{Engine, Execution, Peer, PeerLink, Ports};
 use crate::role::{BufferSizes, SecondaryBuffers};
+use crate::support::report;
 use crate::wire::Fingerprint;
 
 /// Progress of the preparation.

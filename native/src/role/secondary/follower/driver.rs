@@ -11,10 +11,10 @@
 use std::io;
 
 use crate::disk::Load;
-use crate::fault::{Fault, is_injected};
 use crate::guest::{Follower, GuestError, Vm};
-use crate::page_set::PageSet;
 use crate::role::replica::Replica;
+use crate::support::fault::{Fault, is_injected};
+use crate::support::page_set::PageSet;
 use crate::wire::CompleteTransaction;
 
 /// Pages that one step restores. More would delay an ack.

@@ -20,9 +20,9 @@ use super::{Engine, Peer, Ports};
 use crate::checkpoint::SyncMode;
 use crate::compare::{Reason, Unmatched};
 use crate::control::ErrorCode;
-use crate::fault::{Fault, is_injected};
 use crate::link::LinkError;
 use crate::role::replica::{Replica, ReplicaState};
+use crate::support::fault::{Fault, is_injected};
 use crate::wire::compare::Follow;
 use crate::wire::{Fingerprint, FrameKind, Header};
 

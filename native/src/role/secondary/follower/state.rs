@@ -6,14 +6,14 @@ use std::time::Duration;
 use super::driver::{Driver, Goal, network_error};
 use crate::compare::{Comparator, InputQueue, Reason, Unmatched, Verdict};
 use crate::control::messages::FollowerState;
-use crate::fault::{Fault, is_injected};
 use crate::guest::{Follower, GuestError, StartingFollower, Vm};
 use crate::limits::{
     INGRESS_POLL_INTERVAL, MIRRORED_INPUTS_MAX_BYTES, PACKET_MAX_BYTES, PACKETS_PER_TURN,
 };
 use crate::output_buffer::PacketLog;
-use crate::report;
 use crate::role::replica::Replica;
+use crate::support::fault::{Fault, is_injected};
+use crate::support::report;
 use crate::wire::CompleteTransaction;
 use crate::wire::compare::Follow;
 

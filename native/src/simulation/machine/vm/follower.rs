@@ -12,14 +12,14 @@ use super::{SimulatedVm, verdict};
 use crate::compare::{Reason, Unmatched};
 use crate::disk::Load;
 use crate::disk::Writes;
-use crate::fault::{Fault, rarely};
 use crate::guest::{CapturedAt, Follower, GuestError, StartingFollower};
 use crate::limits::PAGE_BYTES;
-use crate::page_set::PageSet;
 use crate::simulation::invariant::Invariant;
 use crate::simulation::machine::{Contents, EMPTY_DISKS, SimulatedDisks};
 use crate::simulation::stamp::{Moment, Stamp, mix};
 use crate::simulation::world::World;
+use crate::support::fault::{Fault, rarely};
+use crate::support::page_set::PageSet;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
