@@ -62,14 +62,29 @@ pub struct Monitor {
 /// (`qemu_save_device_state()`, migration/savevm.c). QEMU writes neither if a device fails to save.
 pub type StateTrailer = [u8; 6];
 
+/// QEMU plans to replace its migration capabilities with parameters of the same names.
+fn enable_migration_events(qmp: &mut Qmp) -> Result<(), QmpError> {
+    let capabilities = json!({"capabilities": [{"capability": "events", "state": true}]});
+    match qmp.execute("migrate-set-capabilities", &capabilities) {
+        Err(QmpError::Refused { description, .. }) => {
+            tracing::info!(
+                description,
+                "QEMU refused migrate-set-capabilities; using migrate-set-parameters"
+            );
+            qmp.execute("migrate-set-parameters", &json!({"events": true}))
+                .map(drop)
+        }
+        result => result.map(drop),
+    }
+}
+
 impl Monitor {
     /// Sets up the monitors of a paused QEMU. QEMU opens `state_path` to save its state. `general` must keep events.
     ///
     /// # Errors
     /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn new(mut general: Qmp, run_control: Qmp, state_path: &str) -> Result<Self, QmpError> {
-        let capabilities = json!({"capabilities": [{"capability": "events", "state": true}]});
-        general.execute("migrate-set-capabilities", &capabilities)?;
+        enable_migration_events(&mut general)?;
         Ok(Self {
             general,
             run_control,

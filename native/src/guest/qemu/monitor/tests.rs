@@ -37,6 +37,24 @@ fn monitor(general: UnixStream, run_control: UnixStream, timeout: Duration) -> M
 }
 
 #[test]
+fn a_qemu_without_capabilities_gets_the_parameter_events() {
+    const OK: &str = "{\"return\":{}}\n";
+    const UNKNOWN: &str = "{\"error\":{\"class\":\"CommandNotFound\",\"desc\":\"not found\"}}\n";
+    let [ours, mut theirs] = connection();
+    let qemu = std::thread::spawn(move || {
+        theirs.write_all(b"{\"QMP\":{}}\n").expect("greeting");
+        [OK, UNKNOWN, OK].map(|lines| answer(&mut theirs, lines))
+    });
+    let mut qmp = Qmp::negotiate(ours, Events::Keep, Duration::from_secs(10)).expect("negotiate");
+    enable_migration_events(&mut qmp).expect("the fallback succeeds");
+    let [.., last] = qemu.join().expect("the mock");
+    assert_eq!(
+        serde_json::from_str::<Value>(&last).expect("JSON"),
+        json!({"execute": "migrate-set-parameters", "arguments": {"events": true}})
+    );
+}
+
+#[test]
 fn power_off_during_a_save_is_reported_when_the_save_returns() {
     const OK: &str = "{\"return\":{}}\n";
     let ([general, mut qemu_general], [run_control, mut qemu_run_control]) =
