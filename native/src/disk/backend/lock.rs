@@ -46,7 +46,7 @@ impl fmt::Display for LockHolder {
         to.write_str(match self {
             Self::Here => "by another local process (see lslocks): if that is another VM, give this VM its own disk",
             Self::Elsewhere => {
-                "on another host; if that host failed, wait 1-2 min for its lock to expire"
+                "on another host; if it failed, an NFSv4 lock expires in 2 min; on NFSv3, restart that host or clear its locks on the server"
             }
         })
     }
