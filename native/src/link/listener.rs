@@ -368,6 +368,10 @@ impl HandshakeHandler {
                     self.wake.signal();
                 }
             }
+            // `kemari doctor` tests the port in this way.
+            Err(LinkError::Closed) => {
+                tracing::debug!(%address, "a client left before its handshake");
+            }
             Err(error) => self.log_error(error.kind(), Some(address), &error),
         }
     }

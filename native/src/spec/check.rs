@@ -67,16 +67,6 @@ impl Spec {
                 );
             }
         }
-        let video = machine.video.as_ref().map(|video| &video.firmware);
-        for path in [&machine.firmware, &self.preload].into_iter().chain(video) {
-            if path.to_string_lossy().contains(',') {
-                return reject(
-                    "a path",
-                    path.display().to_string(),
-                    "must not contain a comma, which separates QEMU options",
-                );
-            }
-        }
         check_peers(&self.peers, &self.node)?;
         self.tuning.check()?;
         self.limits.check()
@@ -84,16 +74,13 @@ impl Spec {
 }
 
 impl LinkSettings {
-    /// Validates the settings for the engine on `node`. The peer list may be empty.
+    /// Validates the settings for the engine on `node`.
     pub(crate) fn check(&self, node: &str) -> Result<(), SpecError> {
-        if self.peers.is_empty() {
-            return Ok(());
-        }
         check_peers(&self.peers, node)
     }
 }
 
-/// Requires at least one peer and no duplicates, because a replica is identified by its node.
+/// Rejects duplicates, because a replica is identified by its node. The list is empty while no peer has a known address.
 fn check_peers(peers: &[Peer], node: &str) -> Result<(), SpecError> {
     let reject = |value: String, expected| {
         Err(SpecError::Value {
@@ -102,8 +89,8 @@ fn check_peers(peers: &[Peer], node: &str) -> Result<(), SpecError> {
             expected,
         })
     };
-    if !(1..=limits::PEERS_MAX).contains(&peers.len()) {
-        return reject(format!("{} nodes", peers.len()), "must be between 1 and 31");
+    if peers.len() > limits::PEERS_MAX {
+        return reject(format!("{} nodes", peers.len()), "must be at most 31");
     }
     for (index, peer) in peers.iter().enumerate() {
         if peer.node == node || peers[..index].iter().any(|one| one.node == peer.node) {

@@ -136,11 +136,6 @@ fn each_bad_device_is_refused_by_name() {
             "machine.video.memory_mib is 12",
         ),
         (
-            "\"video\": null",
-            r#""video": {"memory_mib": 16, "firmware": "/x,readonly"}"#,
-            "a path is /x,readonly",
-        ),
-        (
             "\"vnc\": null",
             r#""vnc": {"address": "127.0.0.1", "port": null}"#,
             "requires machine.video",
