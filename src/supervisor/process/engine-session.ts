@@ -5,6 +5,7 @@ import { awaitReady, startEngine, type AcceptedGenerations } from '../../engine/
 import { EngineClient, withEngine } from '../../engine/client.js';
 import { engineExitError, logSize, readExitReason } from '../../engine/exit-reason.js';
 import type { DemoteOutcome, EngineEvent, EngineStatus, TuningChange } from '../../engine/messages.js';
+import { OomWatch } from '../../engine/oom-watch.js';
 import { endPriorityBoost, withPriorityBoost } from '../../engine/priority-boost.js';
 import type { GenerationRange } from '../../common/era.js';
 import { AgentError, messageOf } from '../../common/error.js';
@@ -39,6 +40,7 @@ export class EngineSession {
   readonly #log: Logger;
   /** Where this engine's output starts in the shared log file. */
   readonly #logOffset: number;
+  readonly #oomWatch = new OomWatch();
   /** Carries events and status. Each command uses its own connection, so a slow command blocks no other. */
   #events: EngineClient | undefined;
   #command: EngineClient | undefined;
@@ -80,7 +82,7 @@ export class EngineSession {
     } catch (error) {
       session.#over = true;
       await session.kill();
-      throw error;
+      throw error instanceof AgentError ? session.#oomWatch.explain(error) : error;
     }
     void child.ended.then((reason) => {
       session.#lose(reason);
@@ -119,6 +121,7 @@ export class EngineSession {
     const status = await events.status().finally(() => {
       clearTimeout(check);
     });
+    this.#oomWatch.seeAlive();
     if (status.qemu_pid !== null && status.qemu_pid !== this.#qemu?.pid)
       this.#qemu = identify(status.qemu_pid);
     return status;
@@ -298,6 +301,6 @@ export class EngineSession {
     this.#over = true;
     this.#events?.close();
     this.#events = undefined;
-    this.#owner.onLost(reason);
+    this.#owner.onLost(this.#oomWatch.explain(reason));
   }
 }
