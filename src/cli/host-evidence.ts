@@ -14,7 +14,7 @@ import { checkSecrets, isExposed } from '../config/secrets.js';
 import { addressesOf } from '../config/sync-addresses.js';
 import { checkSyncKey } from '../config/sync-key.js';
 import { checkSwtpm } from '../config/tpm-file.js';
-import type { HostEvidence, HostVm } from '../doctor/examine-host.js';
+import { receivePeakMib, type HostEvidence, type HostVm } from '../doctor/examine-host.js';
 import type { VmSettings } from '../doctor/settings.js';
 import { bootsFromLegacyVirtio } from '../domain/devices/bios-boot.js';
 import type { EngineStatus } from '../engine/messages.js';
@@ -133,6 +133,7 @@ async function inspect({ id, environment }: VmSettings, engine: EngineStatus | u
         is_config: (await resolvePath(defined.file)) === (await resolvePath(values.config)),
       },
       ...{ id, is_running, config_error: undefined, file_error, memory_mib: vm.memory_mib },
+      peak_mib: receivePeakMib(vm, values),
       xen: vm.xen && (await inspectXenVm(id, vm, engine)),
       qemu: vm.xen
         ? undefined

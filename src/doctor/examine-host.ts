@@ -14,6 +14,8 @@ export interface HostVm {
   /** Why a file that the start needs cannot be used, such as a disk image or a script. */
   readonly file_error?: string | undefined;
   readonly memory_mib: number;
+  /** See {@link receivePeakMib}. */
+  readonly peak_mib?: number;
   readonly bridges: readonly string[];
   /** What the VM's interfaces lack here, apart from Linux bridges. Each message ends with its remedy. */
   readonly port_problems?: readonly string[];
@@ -127,7 +129,28 @@ function examineMemory({ available_mib, vms }: HostEvidence): Result[] {
     needed_mib > 0 ? `; starting ${and(absent.map(({ id }) => id))} here takes ${needed_mib} MiB` : '';
   const [says, remedy] = [`${available_mib} MiB are available${need}`, 'add memory, or stop other workloads'];
   if (available_mib < needed_mib) return [bad(says, remedy)];
-  return [available_mib - needed_mib < RESERVE_MIB ? note(`only ${says}`, remedy) : good(says)];
+  const spare_mib = available_mib - needed_mib;
+  // All VMs on a link reach their peak together.
+  const peak_mib = vms.reduce((sum, vm) => sum + (vm.peak_mib ?? 0), 0);
+  if (spare_mib < peak_mib)
+    return [
+      note(
+        `only ${says}; after a link outage, the buffers can need ${peak_mib} MiB, or else the replicas resync`,
+        'add memory, stop other workloads, or lower epoch_mib',
+      ),
+    ];
+  return [spare_mib < RESERVE_MIB ? note(`only ${says}`, remedy) : good(says)];
+}
+
+/**
+ * The most that a secondary buffers: the pages of sixteen epochs, the packets and their copy, and the disk writes of two
+ * epochs. See FROZEN_EPOCHS and DISK_HOLD_BYTES in native/src/limits.rs. Pure.
+ */
+export function receivePeakMib(
+  vm: { readonly memory_mib: number; readonly disks: readonly unknown[] },
+  { epoch_mib, hold_mib }: { readonly epoch_mib: number; readonly hold_mib: number },
+): number {
+  return Math.min(vm.memory_mib, 16 * epoch_mib) + 2 * hold_mib + (vm.disks.length > 0 ? 2 * 64 : 0);
 }
 
 function examineBridges({ bridges, vms }: HostEvidence): Result[] {

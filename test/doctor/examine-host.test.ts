@@ -56,6 +56,7 @@ test.each<[Partial<HostEvidence>, string, string]>([
   [{ trackers: [], kernel: '5.15.0-9' }, 'tracker on n1', 'good note'],
   [{ available_mib: 100 }, 'memory on n1', 'good note'],
   [{ vms: [{ ...vm, is_running: false }] }, 'memory on n1', 'bad'],
+  [{ vms: [1, 2].map(() => ({ ...vm, peak_mib: 1100 })) }, 'memory on n1', 'good note'],
   [{ bridges: ['br1'] }, 'bridges on n1', 'bad'],
   [{ vms: [{ ...vm, port_problems: ['nft is missing'] }] }, 'bridges on n1', 'bad'],
   [{ keys: new Map([['/k', 'the sync key /k does not exist']]) }, 'sync key on n1', 'bad'],
