@@ -59,6 +59,8 @@ pub struct Sizes {
     /// The size from which an epoch is copied while the guest runs. Below it, the second scan and the pages that change meanwhile
     /// delay the output by more than the pause gains.
     pub pre_copy_pages: usize,
+    /// The most that a buffer grows between two checks of the node's memory.
+    pub growth_step_bytes: usize,
 }
 
 impl Sizes {
@@ -74,6 +76,7 @@ impl Sizes {
         batch_pages: 128,
         scattered_pages: 32,
         pre_copy_pages: 2048,
+        growth_step_bytes: 4 << 20,
     };
 
     /// Returns the sizes for a guest with `pages` pages of RAM.
@@ -87,6 +90,10 @@ impl Sizes {
     }
 }
 
+/// How long an answer about the node's memory is reused. It comes from several files, which are too slow to read at each checkpoint.
+pub const MEMORY_ANSWER_LIFETIME: Duration = Duration::from_secs(1);
+/// How long a secondary refuses a primary whose transaction did not fit. The supervisor usually enters solo mode much sooner.
+pub const MEMORY_REFUSAL_TIME: Duration = Duration::from_secs(10);
 /// An ack is slow if it takes this much longer than the transfer of its checkpoint. A faster one takes about as long as a pause,
 /// so a second checkpoint would gain nothing.
 pub const SLOW_ACK: Duration = Duration::from_millis(2);
@@ -328,6 +335,8 @@ pub const PAUSED_SHARE_WINDOW: Duration = Duration::from_secs(5);
 pub const PAUSED_SHARE_SAMPLES: usize = 64;
 /// Time allowed between the first error caused by a QEMU crash and the kernel's exit notification.
 pub const QEMU_EXIT_GRACE: Duration = Duration::from_millis(100);
+/// The same time for a QEMU that is known to be exiting. The kernel frees its page tables before the notification.
+pub const QEMU_EXIT_MAX: Duration = Duration::from_secs(5);
 /// Maximum sleep of the data thread, so that a hung thread can be distinguished from an idle one.
 pub const HEARTBEAT: Duration = Duration::from_millis(500);
 /// Regions that one pagemap scan can report. The kernel allocates this many on each call.

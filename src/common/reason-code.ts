@@ -7,6 +7,7 @@ export const reasonCodes = [
   'foreign-disk',
   'storage-differs',
   'ceph-blocklist',
+  'peer-unreachable',
   // The supervisor sets these.
   'slow-link',
   'guest-unreachable',

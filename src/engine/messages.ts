@@ -209,6 +209,9 @@ export const engineStatus = v.object({
   ports: v.optional(v.array(portStatus)),
   /** Why the last inspection of the ports failed. */
   ports_error: v.optional(v.string()),
+  /** The most recent error of each subsystem, those that stop the guest first. Absent if there are none, and up to release 0.6.0. */
+  errors: v.optional(v.array(v.object({ subsystem: v.string(), message: v.string(), cause: optionalCause }))),
+  /** The most recent error. */
   last_error: v.nullable(v.string()),
   /** The reason code of `last_error`. Absent if it has none, and for an engine of release 0.4.0. */
   last_error_cause: optionalCause,

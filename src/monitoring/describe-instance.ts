@@ -59,7 +59,7 @@ const slowedBy = new Map([
 /** Explanations of `paused_for`. Other engine versions may report other reasons. */
 const pausedFor = new Map([
   ['freeze', 'freeze_timeout expired; the guest resumes when the peer reconnects or is confirmed outdated'],
-  ['hold', 'buffered output is approaching hold_mib'],
+  ['hold', 'buffered output is approaching hold_mib, or this node is low on memory'],
   [
     'ack',
     'commit is sync; the guest resumes when the peer acknowledges the checkpoint or is confirmed outdated',
@@ -143,7 +143,8 @@ function engineRows(engine: ReportedEngineStatus, since: number | null | undefin
   for (const { device, state, reason } of engine.ports ?? [])
     if (state !== 'up') rows.push(['network', `${device} ${state}: ${reason ?? ''}`]);
   if (engine.ports_error !== undefined) rows.push(['network', `not checked: ${engine.ports_error}`]);
-  if (engine.last_error !== null) rows.push(['last error', engine.last_error]);
+  for (const error of engine.errors?.map(({ message }) => message) ?? [engine.last_error])
+    if (error !== null) rows.push(['last error', error]);
   return rows;
 }
 

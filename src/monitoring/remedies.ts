@@ -11,6 +11,8 @@ const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string) => 
   // The command replaces all capabilities of the user.
   'ceph-blocklist': () =>
     "run ceph auth caps for that user, with mon 'profile rbd' and all its other capabilities from ceph auth get; Kemari retries automatically",
+  'peer-unreachable': (node) =>
+    `check the sync link, and open that TCP port in the firewall of ${node}; the engine retries automatically`,
   'slow-link': () => 'check the speed, load and packet loss of the sync link (see docs/sizing.md)',
   'guest-unreachable': (node) =>
     `repair this on ${node}; the guest moves by itself if another node can take over and has this network`,

@@ -265,6 +265,7 @@ const REMEDIES: Record<ReasonCode, readonly [condition: keyof typeof REPORTS, no
     ],
     'storage-differs': ['unprotected', ':n2', /Local disks without disk_mode/],
     'ceph-blocklist': ['unready', '', /^run ceph auth caps .* mon 'profile rbd'/],
+    'peer-unreachable': ['unprotected', ':n2', /TCP port in the firewall of n2;/],
     'slow-link': ['unhealthy', '', /packet loss of the sync link/],
     'guest-unreachable': ['unhealthy', '', /^repair this on n1; the guest moves by itself/],
     'network-missing': ['unready', '', /^repair this on n2$/],

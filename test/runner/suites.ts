@@ -393,7 +393,7 @@ export const LONG_SUITES: readonly Suite[] = [
   {
     name: 'faults',
     description: 'Process crashes, hangs and clock changes in a cluster',
-    packages: CLUSTER,
+    packages: [...CLUSTER, 'nbdkit', 'nftables'],
     vitest: [scenarios('faults')],
   },
   {

@@ -1,6 +1,7 @@
 //! Control protocol messages. The golden samples in `test/contract/control` define the format.
 
 mod compare;
+mod errors;
 mod event;
 mod reply;
 mod request;
@@ -8,6 +9,7 @@ mod scrub;
 mod status;
 
 pub use compare::{CompareStatus, FollowerState};
+pub use errors::{Subsystem, SubsystemError};
 pub use event::{Event, EventLine};
 pub use reply::{DemoteOutcome, ErrorBody, ErrorCode, OkBody, Outcome, Reply};
 pub use request::{BadRequest, Command, PromoteMode, Request};

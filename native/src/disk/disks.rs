@@ -420,6 +420,10 @@ impl Storage for Disks {
         self.shared.lock().stopped > 0
     }
 
+    fn buffered_bytes(&self) -> usize {
+        self.shared.lock().buffer.charged()
+    }
+
     fn has_buffered_writes(&self) -> bool {
         self.shared.lock().buffer.charged_to_epoch() > 0
     }

@@ -183,6 +183,9 @@ pub trait Storage: DiskReplicas {
         false
     }
 
+    /// The memory that the buffered writes of all epochs take.
+    fn buffered_bytes(&self) -> usize;
+
     /// Whether the current epoch has any buffered write.
     fn has_buffered_writes(&self) -> bool;
 

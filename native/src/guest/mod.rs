@@ -15,7 +15,7 @@ mod vm;
 pub mod xen;
 
 pub use allocation::AllocationError;
-pub use allocation::has_spare_memory;
+pub use allocation::{has_memory, has_spare_memory};
 pub use error::GuestError;
 pub use platform::{Launch, Platform};
 pub use stores::{marks, record_closed_disks};

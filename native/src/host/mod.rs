@@ -181,6 +181,10 @@ impl<G: HostedVm> Ports for Host<G> {
         crate::guest::has_spare_memory(bytes)
     }
 
+    fn has_memory(&self, bytes: usize) -> bool {
+        crate::guest::has_memory(bytes)
+    }
+
     fn encoding_workers(&self) -> usize {
         if let Ok(text) = std::env::var("KEMARI_WORKERS") {
             if let Ok(workers @ 0..=WORKERS_MAX) = text.parse() {

@@ -12,7 +12,7 @@ use super::{Host, HostedVm};
 use crate::disk::ServedRole;
 use crate::guest::GuestError;
 use crate::guest::qemu::qmp::QmpError;
-use crate::limits::{HEARTBEAT, QEMU_EXIT_GRACE};
+use crate::limits::{HEARTBEAT, QEMU_EXIT_GRACE, QEMU_EXIT_MAX};
 use crate::link::{Channel, Link};
 use crate::release::{Egress, HostDevice};
 use crate::role::{Fatal, Interests, PeerLink, Ready, Runtime};
@@ -136,9 +136,15 @@ impl<G: HostedVm> Runtime for Host<G> {
         self.agent.borrow_mut().close();
     }
 
-    fn has_exited(&self, guest: &G, error: &GuestError) -> bool {
-        matches!(error, GuestError::Qmp(QmpError::Closed))
-            || guest.has_exited_within(QEMU_EXIT_GRACE)
+    fn has_exited(&self, guest: &G, error: &Fatal) -> bool {
+        match error {
+            Fatal::Guest(GuestError::Qmp(QmpError::Closed)) => true,
+            Fatal::Guest(_) | Fatal::Network(_) => {
+                guest.has_exited_within(QEMU_EXIT_GRACE)
+                    || (is_exiting(guest.pid()) && guest.has_exited_within(QEMU_EXIT_MAX))
+            }
+            _ => false,
+        }
     }
 
     fn kill(&self, guest: &G) {
@@ -148,6 +154,20 @@ impl<G: HostedVm> Runtime for Host<G> {
     fn drop_in_background(&self, value: impl Send + 'static) {
         thread::spawn(move || drop(value));
     }
+}
+
+/// Whether process `pid` has begun to exit. Its flags are field 9 of `proc_pid_stat(5)`, and the state after its name is field 3.
+fn is_exiting(pid: u32) -> bool {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+    let flags = || {
+        stat.rsplit_once(") ")?
+            .1
+            .split(' ')
+            .nth(6)?
+            .parse::<u32>()
+            .ok()
+    };
+    flags().is_some_and(|flags| flags & libc::PF_EXITING.cast_unsigned() != 0)
 }
 
 /// The descriptor and poll flags of a link. The flags include writability only while output is queued.

@@ -88,6 +88,12 @@ pub enum LinkError {
         /// The elapsed time.
         waited: Duration,
     },
+    /// The received data does not fit in this node's memory.
+    #[error("this node has no memory for a receive buffer of more than {mib} MiB")]
+    NoMemory {
+        /// The size that the buffer had reached.
+        mib: usize,
+    },
     /// Reading a local disk for resync failed.
     #[error("failed to read a local disk for resync")]
     Copy(#[source] io::Error),

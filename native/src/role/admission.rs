@@ -41,7 +41,7 @@ impl<'a> LocalIdentity<'a> {
 pub enum Admission {
     /// The replica belongs to this primary, and replication can continue from it.
     Continue,
-    /// The primary has a newer generation, so the replica is obsolete.
+    /// The replica cannot continue, usually because the primary has a newer generation.
     Discard,
     /// There is no complete replica.
     Fresh,

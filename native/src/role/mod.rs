@@ -9,6 +9,7 @@
 
 mod admission;
 mod buffers;
+mod growth;
 pub mod host_clocks;
 pub mod ingress_buffer;
 mod ports;
@@ -28,7 +29,9 @@ use uuid::Uuid;
 
 use crate::checkpoint::{Part, Statistics, Tuning, TuningChange, TuningError};
 use crate::control::messages::GuestState;
-use crate::control::messages::{PauseParts, PromotionTimes, Quantiles, Totals};
+use crate::control::messages::{
+    PauseParts, PromotionTimes, Quantiles, Subsystem, SubsystemError, Totals,
+};
 use crate::control::{
     ErrorCode, Event, EventSender, OkBody, PendingCommand, ReplyHandle, Role, SharedStatus, State,
 };
@@ -173,13 +176,14 @@ impl<P: Ports> Engine<P> {
             changed = (status.role, status.state, status.generation)
                 != (role_status.role, role_status.state, role_status.generation);
             if changed && matches!(role_status.state, State::Protected | State::InSync) {
-                status.clear_error();
+                status.clear_past_errors();
             }
             (status.role, status.state, status.guest) =
                 (role_status.role, role_status.state, role_status.guest);
             (status.generation, status.epoch) = (role_status.generation, role_status.epoch);
             match role_status.role {
                 Role::Secondary => {
+                    status.clear_error(Subsystem::Guest);
                     (status.encoding, status.paused_for, status.crash) = (None, None, None);
                     (status.suspend, status.compare, status.scrub) = (None, None, None);
                     status.avoided_peers.clear();
@@ -248,24 +252,25 @@ impl<P: Ports> Engine<P> {
         });
     }
 
-    /// Logs a recoverable error and publishes it as `last_error`.
-    pub fn report_error(&self, message: String) {
-        self.report_error_with(message, None);
+    /// Logs and publishes a recoverable error of the sync link or the replica.
+    pub fn report_replication_error(&self, message: String) {
+        self.report(Subsystem::Replication, message, None);
     }
 
-    /// Like [`Self::report_error`], for an error that may have a reason code.
-    pub fn report_error_with(&self, message: String, cause: Option<Cause>) {
-        let mut known = false;
-        self.shared_status.update(|status| {
-            known =
-                status.last_error.as_ref() == Some(&message) && status.last_error_cause == cause;
-        });
+    /// Logs a recoverable error, and publishes it in place of the previous one of its `subsystem`.
+    pub fn report(&self, subsystem: Subsystem, message: String, cause: Option<Cause>) {
+        let error = SubsystemError {
+            subsystem,
+            message,
+            cause,
+        };
+        let mut is_new = false;
+        // The log entry precedes the status, so that a reader of the status finds it.
+        (self.shared_status).update(|status| is_new = !status.errors.contains(&error));
         // Suppress repeats. A refused peer retries four times a second.
-        if !known {
-            tracing::warn!("{message}");
-            self.shared_status.update(|status| {
-                (status.last_error, status.last_error_cause) = (Some(message), cause);
-            });
+        if is_new {
+            tracing::warn!("{}", error.message);
+            (self.shared_status).update(|status| status.record_error(&error));
         }
     }
 

@@ -124,6 +124,9 @@ pub trait Ports {
     /// Whether the host can spare `bytes` for a buffer that only makes checkpoints faster.
     fn has_spare_memory(&self, bytes: usize) -> bool;
 
+    /// Whether the host has `bytes` for a buffer that replication needs. This leaves a much smaller reserve.
+    fn has_memory(&self, bytes: usize) -> bool;
+
     /// The number of threads that help to encode a large checkpoint.
     fn encoding_workers(&self) -> usize {
         0

@@ -23,7 +23,7 @@ impl Refusals {
         let node: String = caller.hello.node.chars().take(MESSAGE_MAX_CHARS).collect();
         if self.0.note((code, node.clone()), now) {
             let said = format!("refused the connection from {node}: {message}");
-            engine.report_error(said.chars().take(2 * MESSAGE_MAX_CHARS).collect());
+            engine.report_replication_error(said.chars().take(2 * MESSAGE_MAX_CHARS).collect());
         }
         caller.refuse(code, message);
     }

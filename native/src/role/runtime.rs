@@ -6,7 +6,6 @@ use std::time::Duration;
 use super::Fatal;
 use super::ports::{PeerLink, Ports, Ready};
 use crate::disk::ServedRole;
-use crate::guest::GuestError;
 use crate::release::Egress;
 use crate::spec::Spec;
 
@@ -73,7 +72,7 @@ pub trait Runtime: Ports + Sized + 'static {
     fn close_agent(&self);
 
     /// Whether `error` is a consequence of the VM's exit. This may wait briefly for the exit.
-    fn has_exited(&self, guest: &Self::Vm, error: &GuestError) -> bool;
+    fn has_exited(&self, guest: &Self::Vm, error: &Fatal) -> bool;
 
     /// Destroys the VM without waiting for its exit.
     fn kill(&self, guest: &Self::Vm);

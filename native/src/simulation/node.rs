@@ -105,6 +105,10 @@ impl Ports for Simulated {
         (bytes < 32 << 10) != self.world.one_in(16)
     }
 
+    fn has_memory(&self, _: usize) -> bool {
+        self.world.fault_free.get() || !self.world.one_in(8)
+    }
+
     fn scrub_pace(&self) -> ScrubPace {
         ScrubPace::Fixed(8 << 20)
     }
@@ -229,6 +233,7 @@ impl Node {
                 scrub_pages: 5,
                 batch_pages: 3,
                 scattered_pages: 2,
+                growth_step_bytes: if world.lacks_memory { 64 } else { 1 << 30 },
             },
             shared_status,
             events: mock_control.events(),

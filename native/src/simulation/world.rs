@@ -46,6 +46,8 @@ pub(super) struct World {
     pub(super) pages: usize,
     /// Set in compare mode, to the fixed `flush` setting. Guests then send TCP and leave the shared disk alone.
     pub(super) compare: Option<Flush>,
+    /// The buffers grow in tiny steps, for which the hosts sometimes have no memory.
+    pub(super) lacks_memory: bool,
     /// Fault injection is off. Guests are mostly idle and do not power off.
     pub(super) fault_free: Cell<bool>,
     /// The clock makes no jump that could time a link out.
@@ -85,6 +87,7 @@ impl World {
             } else {
                 Flush::Memory
             }),
+            lacks_memory: seed % 7 == 5,
             fault_free: Cell::new(false),
             has_steady_clock: Cell::new(false),
             traced,

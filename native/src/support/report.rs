@@ -17,6 +17,8 @@ pub enum ReasonCode {
     StorageDiffers,
     /// The Ceph user may not blocklist the holder of a lock.
     CephBlocklist,
+    /// No TCP connection to the sync port of the peer is possible.
+    PeerUnreachable,
     /// A code that this version does not know.
     #[serde(other)]
     Other,

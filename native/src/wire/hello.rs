@@ -153,6 +153,8 @@ pub enum RefuseCode {
     Generation,
     /// Another primary is connected.
     Busy,
+    /// The last transaction did not fit in the secondary's memory.
+    Memory,
     /// A code that this version does not know.
     #[serde(other)]
     Other,

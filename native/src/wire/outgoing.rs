@@ -71,6 +71,11 @@ impl Outgoing {
         self.pending_bytes
     }
 
+    /// The size of the queue's own buffer, which holds the compressed pages and the deltas.
+    pub fn copied_bytes(&self) -> usize {
+        self.head.len()
+    }
+
     /// Total bytes written. `clear` does not reset this counter.
     pub fn bytes_written(&self) -> u64 {
         self.bytes_written

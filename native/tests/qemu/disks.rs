@@ -260,12 +260,24 @@ fn guest_waits_for_space_when_both_copies_are_full() {
         let (primary, _secondary, mut verifier) = fill_the_secondary(&first, &second);
         primary.wait_status("a full disk", |status| status["disks_refuse"] == true);
         let solo = json!({"command": "enter-solo", "generation": 2});
+        // The error of the link follows that of the disk, and must not hide it.
+        let status = primary.wait_status("both errors", |status| {
+            status["errors"][1]["cause"] == json!({"code": "peer-unreachable", "node": "n2"})
+        });
+        assert_eq!(status["errors"][0]["subsystem"], "disks");
+        assert_eq!(
+            status["errors"][0]["cause"],
+            json!({"code": "no-space", "node": "n1"})
+        );
         primary.command(solo).expect("enter-solo");
         mount_tmpfs(&small, "remount,size=4m");
         for number in 50..250 {
             assert_eq!(verifier.read_reply(), format!("note {number}\n"));
         }
         verifier.check();
+        let status = primary.wait_status("the disk recovers", |it| it["errors"][1].is_null());
+        assert_eq!(status["errors"][0]["subsystem"], "replication");
+        assert_eq!(status["last_error"], status["errors"][0]["message"]);
     });
 }
 

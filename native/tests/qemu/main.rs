@@ -41,6 +41,7 @@ mod kvm_swap;
 mod large;
 mod link;
 mod media;
+mod memory_limits;
 mod modes;
 mod networks;
 mod nfs;

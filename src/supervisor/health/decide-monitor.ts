@@ -1,3 +1,4 @@
+import { errorOf, type EngineErrors } from '../../engine/errors.js';
 import { isPausedForPeer, runsGuest, type EngineStatus, type GuestState } from '../../engine/messages.js';
 import { exitCode, type ExitCode } from '../../pacemaker/exit-codes.js';
 import { limits } from '../../common/limits.js';
@@ -15,7 +16,7 @@ export interface MonitorEvidence {
         EngineStatus,
         'role' | 'state' | 'data_thread_idle_ms' | 'sync_progress' | 'paused_for' | 'half_copies'
       > &
-        Partial<Pick<EngineStatus, 'last_error'>>)
+        Partial<EngineErrors>)
     | undefined;
   /** The guest ran on this node at the last engine status. */
   readonly was_promoted: boolean;
@@ -145,8 +146,8 @@ function primaryVerdict(
   });
   const { name } = deriveProtection(state);
   if (name === 'syncing') return degraded(NO_REPLICA);
-  if (name === 'unprotected')
-    return degraded(engine.last_error ? `${NO_REPLICA}: ${engine.last_error}` : NO_REPLICA);
+  const error = errorOf(engine, 'replication');
+  if (name === 'unprotected') return degraded(error ? `${NO_REPLICA}: ${error.reason}` : NO_REPLICA);
   if (!isPausedForPeer(engine)) return plain(exitCode.promoted);
   const cause = engine.paused_for === 'freeze' ? 'frozen for freeze_timeout' : 'frozen with commit=sync';
   return degraded(

@@ -4,6 +4,7 @@ import { elide } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { printable } from '../../common/printable.js';
 import { asProblem, optionalCause, type Problem } from '../../common/reason-code.js';
+import { errorOf } from '../../engine/errors.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { asciiText } from '../../pacemaker/exit-reason.js';
 import { formatTimestamp } from './status-attribute.js';
@@ -30,6 +31,7 @@ export interface ConditionEvidence {
     | 'disks_wait_ms'
     | 'disks_refuse'
     | 'ack_wait_ms'
+    | 'errors'
     | 'last_error'
     | 'last_error_cause'
     | 'avoided_peers'
@@ -51,7 +53,7 @@ export function conditionOf(evidence: ConditionEvidence): Condition | undefined 
   return deriveProtection(state, {
     crashed: crash === null ? undefined : crashReason(crash),
     unhealthy: journalProblem(engine) ?? diskProblem(engine) ?? linkProblem(engine) ?? guest_problem,
-    replication: journalWait(engine) ?? avoidance(engine) ?? lastError(engine),
+    replication: journalWait(engine) ?? avoidance(engine) ?? errorOf(engine, 'replication'),
   });
 }
 
@@ -61,20 +63,13 @@ function crashReason(event: string): string {
     : 'the guest panicked and is paused';
 }
 
-function lastError({ last_error, last_error_cause }: ConditionEvidence['engine']): Problem | undefined {
-  return last_error === null ? undefined : { reason: last_error, cause: last_error_cause };
-}
-
-function avoidance({
-  state,
-  avoided_peers = [],
-  last_error,
-}: ConditionEvidence['engine']): Problem | undefined {
-  const [node] = avoided_peers;
-  if (state !== 'solo' || node === undefined) return undefined;
+function avoidance(engine: ConditionEvidence['engine']): Problem | undefined {
+  const [node] = engine.avoided_peers ?? [];
+  const error = errorOf(engine, 'replication');
+  if (engine.state !== 'solo' || node === undefined) return undefined;
   const reason = `${node} has delayed the replies beyond max_delay, and gets a replica again when it has recovered`;
   return {
-    reason: last_error === null ? reason : `${reason}; also, ${last_error}`,
+    reason: error ? `${reason}; also, ${error.reason}` : reason,
     cause: { code: 'peer-avoided', node },
   };
 }
@@ -97,7 +92,7 @@ function journalProblem({ journal, disks_wait_ms }: ConditionEvidence['engine'])
 }
 
 function diskProblem(engine: ConditionEvidence['engine']): Problem | string | undefined {
-  if (engine.disks_refuse) return lastError(engine) ?? "the guest's disks return I/O errors";
+  if (engine.disks_refuse) return errorOf(engine, 'disks') ?? "the guest's disks return I/O errors";
   return engine.disks_wait_ms >= limits.disk_errors_ms ? "the guest's disks do not respond" : undefined;
 }
 

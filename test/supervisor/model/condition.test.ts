@@ -56,6 +56,14 @@ test('a condition has the reason code of the problem that it reports, and of no 
   expect(condition({ state: 'syncing', ...error })?.cause).toBeUndefined();
 });
 
+test('a later error of the link does not hide the disk that stops the guest', () => {
+  const disks = { subsystem: 'disks', message: 'full', cause: { code: 'no-space', node: 'n1' } } as const;
+  const link = { subsystem: 'replication', message: 'failed to connect', cause: undefined };
+  const engine = { state: 'solo' as const, errors: [disks, link], last_error: link.message };
+  expect(condition({ ...engine, disks_refuse: true })).toMatchObject({ reason: 'full', cause: disks.cause });
+  expect(condition({ ...engine, last_error: 'full' })).toMatchObject({ reason: link.message });
+});
+
 test('the time is that of the loss or recovery of protection, and is unknown after a supervisor restart', () => {
   const history = new ConditionHistory();
   const times = (

@@ -111,6 +111,10 @@ impl<T: Device, D: Dial<Wire>> Ports for MockPorts<T, D> {
         bytes < 16 << 10
     }
 
+    fn has_memory(&self, _: usize) -> bool {
+        true
+    }
+
     fn scrub_pace(&self) -> ScrubPace {
         ScrubPace::Fixed(0)
     }

@@ -110,6 +110,9 @@ impl Storage for IdleDisk {
     fn take_writeback_error(&self) -> Option<WritebackError> {
         None
     }
+    fn buffered_bytes(&self) -> usize {
+        0
+    }
     fn has_buffered_writes(&self) -> bool {
         false
     }
@@ -254,6 +257,7 @@ where
             distant_acks: u32::MAX,
             scrub_pages: 4,
             batch_pages: 2,
+            growth_step_bytes: 1 << 12,
             scattered_pages: 2,
             pre_copy_pages: 2,
         },

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::compare::{CompareStatus, FollowerState};
+use super::errors::{Subsystem, SubsystemError};
 use super::scrub::ScrubStatus;
 use crate::checkpoint::{Delays, EncodingName, Tuning};
 use crate::disk::JournalStatus;
@@ -68,7 +69,7 @@ pub enum GuestState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PausedFor {
-    /// The output buffer is close to `hold_bytes`.
+    /// The output buffer is close to `hold_bytes`, or the node has no memory for further output and disk writes.
     Hold,
     /// The guest waits for each checkpoint's ack, because `commit` is `sync`.
     Ack,
@@ -409,7 +410,10 @@ pub struct Status {
     /// Why the last inspection of the ports failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ports_error: Option<String>,
-    /// The most recent error. It is cleared when replication or a failing disk recovers.
+    /// The most recent error of each subsystem, in the order of [`Subsystem`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub errors: Vec<SubsystemError>,
+    /// The most recent of those errors. When its subsystem recovers, the first of the others replaces it.
     pub last_error: Option<String>,
     /// The reason code of `last_error`, if that error has its own remedy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -417,9 +421,39 @@ pub struct Status {
 }
 
 impl Status {
-    /// Clears `last_error` and its reason code.
-    pub fn clear_error(&mut self) {
-        (self.last_error, self.last_error_cause) = (None, None);
+    /// Replaces the error of a subsystem.
+    pub fn record_error(&mut self, error: &SubsystemError) {
+        self.errors.retain(|old| old.subsystem != error.subsystem);
+        self.errors.push(error.clone());
+        self.errors.sort_by_key(|one| one.subsystem);
+        self.set_last_error(Some(error.clone()));
+    }
+
+    /// Removes the error of a `subsystem` that has recovered.
+    pub fn clear_error(&mut self, subsystem: Subsystem) {
+        let Some(index) = (self.errors.iter()).position(|one| one.subsystem == subsystem) else {
+            return;
+        };
+        if Some(self.errors.remove(index).message) == self.last_error {
+            self.set_last_error(self.errors.first().cloned());
+        }
+    }
+
+    /// Removes the errors that a complete replica outdates. A disk that still fails and a crashed guest keep theirs.
+    pub fn clear_past_errors(&mut self) {
+        self.clear_error(Subsystem::Replication);
+        self.clear_error(Subsystem::Clocks);
+        if !self.disks_refuse {
+            self.clear_error(Subsystem::Disks);
+        }
+        if self.crash.is_none() {
+            self.clear_error(Subsystem::Guest);
+        }
+    }
+
+    fn set_last_error(&mut self, error: Option<SubsystemError>) {
+        let (message, cause) = error.map(|error| (error.message, error.cause)).unzip();
+        (self.last_error, self.last_error_cause) = (message, cause.flatten());
     }
 
     /// Returns the initial status: a secondary without a replica.
@@ -490,6 +524,7 @@ impl Status {
             drives: Vec::new(),
             ports: Vec::new(),
             ports_error: None,
+            errors: Vec::new(),
             last_error: None,
             last_error_cause: None,
         }

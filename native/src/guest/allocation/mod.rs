@@ -24,6 +24,8 @@ use numa::Placement;
 const STEP_BYTES: usize = 64 << 20;
 /// Memory for QEMU and the engine's buffers.
 const PROCESS_BYTES: u64 = 128 << 20;
+/// The memory that no buffer may take. It covers the growth steps of several engines that ask at the same time.
+const RESERVE_BYTES: u64 = 32 << 20;
 /// The overhead that grows with guest RAM, as a fraction (1/N) of it: page tables, the delta cache and the working set.
 const OVERHEAD_SHARE: u64 = 40;
 /// Beyond this amount, only the page tables grow. QEMU and the engine each need 8 bytes for each page of 4 KiB.
@@ -51,7 +53,7 @@ pub(super) enum Use {
 pub enum AllocationError {
     /// The host lacks the memory.
     #[error(
-        "not enough memory on this node ({needed_mib} MiB needed, {available_mib} available): free some, then run pcs resource cleanup"
+        "not enough memory on this node ({needed_mib} MiB needed, {available_mib} available): free some"
     )]
     Host {
         /// The required memory.
@@ -61,7 +63,7 @@ pub enum AllocationError {
     },
     /// The limit of a cgroup is too low.
     #[error(
-        "not enough memory ({needed_mib} MiB needed, {available_mib} available): raise the limit of cgroup {cgroup}, then run pcs resource cleanup"
+        "not enough memory ({needed_mib} MiB needed, {available_mib} available): raise the limit of cgroup {cgroup}"
     )]
     Cgroup {
         /// The required memory.
@@ -84,8 +86,16 @@ pub enum AllocationError {
 
 /// Whether an optional buffer can take `bytes` and still leave room for the processes.
 pub fn has_spare_memory(bytes: usize) -> bool {
-    available::read(Path::new("/"))
-        .is_none_or(|found| found.bytes >= bytes as u64 + 2 * PROCESS_BYTES)
+    is_available(bytes as u64 + 2 * PROCESS_BYTES)
+}
+
+/// Whether a buffer that replication needs can take `bytes`.
+pub fn has_memory(bytes: usize) -> bool {
+    is_available(bytes as u64 + RESERVE_BYTES)
+}
+
+fn is_available(bytes: u64) -> bool {
+    available::read(Path::new("/")).is_none_or(|found| found.bytes >= bytes)
 }
 
 /// Creates a memory file and allocates all its pages, on the NUMA nodes that `spec` names.

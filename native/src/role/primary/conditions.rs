@@ -198,6 +198,7 @@ impl<P: Ports> Primary<P> {
             for_freeze: (frozen_since.zip(engine.tuning.freeze_timeout()))
                 .is_some_and(|(since, timeout)| now.saturating_duration_since(since) >= timeout),
             for_throttle,
+            for_memory: earlier.for_memory,
         }
     }
 

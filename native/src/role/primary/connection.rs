@@ -3,6 +3,7 @@
 use super::output_commit::Progress;
 use super::{Demotion, Engine, Failure, Fatal, InitialSync, Ports, Primary};
 use crate::control::Event;
+use crate::control::messages::Subsystem;
 use crate::disk::{DiskReplicas, Storage};
 use crate::guest::dirty::Purpose;
 use crate::guest::{Devices, Memory, Network};
@@ -308,7 +309,7 @@ impl<P: Ports> Primary<P> {
     fn abort_initial_sync(&mut self, engine: &mut Engine<P>, why: &str, cause: Option<Cause>) {
         let message = format!("{why} (retrying in {} s)", TEST_RESTORE_BACKOFF.as_secs());
         self.close_link(engine, None);
-        engine.report_error_with(message, cause);
+        engine.report(Subsystem::Replication, message, cause);
         (self.peer).back_off(engine, &self.output, TEST_RESTORE_BACKOFF);
         self.publish_status(engine);
     }
@@ -346,7 +347,7 @@ impl<P: Ports> Primary<P> {
             if self.peer.is_dialing() {
                 tracing::info!("{message}");
             } else {
-                engine.report_error(message);
+                engine.report_replication_error(message);
             }
             self.publish_status(engine);
         }
@@ -359,7 +360,8 @@ impl<P: Ports> Primary<P> {
             // Drain the socket now, because `Mode::Ended` drops all output.
             if let Err(error) = self.output.drain(engine, &mut self.guest) {
                 let why = report::chain(&error);
-                engine.report_error(format!("failed to read the guest's final packets: {why}"));
+                let message = format!("failed to read the guest's final packets: {why}");
+                engine.report(Subsystem::Guest, message, None);
             }
             self.finish_shutdown(engine);
         }

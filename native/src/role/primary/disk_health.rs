@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use super::{Engine, Fatal, Ports};
+use crate::control::messages::Subsystem;
 use crate::disk::Storage;
 use crate::support::fault::{Fault, is_injected};
 use crate::support::report::{self, ReasonCode};
@@ -17,6 +18,8 @@ pub struct DiskHealth {
     is_probing: bool,
     /// A write-back failed and has not succeeded since.
     has_failed: bool,
+    /// The backends returned errors when the status was last published.
+    were_failing: bool,
 }
 
 impl DiskHealth {
@@ -26,6 +29,7 @@ impl DiskHealth {
             at: now,
             is_probing: false,
             has_failed: false,
+            were_failing: false,
         }
     }
 
@@ -48,8 +52,11 @@ impl DiskHealth {
             if !std::mem::replace(&mut self.has_failed, true) {
                 let why = report::chain(&lost);
                 let cause = lost.code().map(|code| code.on(&engine.spec.node));
-                engine
-                    .report_error_with(format!("{why}; retrying until the write succeeds"), cause);
+                engine.report(
+                    Subsystem::Disks,
+                    format!("{why}; retrying until the write succeeds"),
+                    cause,
+                );
             }
         }
         Ok(())
@@ -68,7 +75,7 @@ impl DiskHealth {
     pub fn publish<P: Ports>(&mut self, engine: &Engine<P>, disks: &impl Storage) {
         if let Some(refused) = disks.take_guest_error() {
             let cause = ReasonCode::of(&refused).map(|code| code.on(&engine.spec.node));
-            engine.report_error_with(report::chain(&refused), cause);
+            engine.report(Subsystem::Disks, report::chain(&refused), cause);
         }
         let now = engine.now();
         let done = disks.completed_operations();
@@ -85,8 +92,8 @@ impl DiskHealth {
         let waited = waited.max(hung.unwrap_or_default());
         engine.shared_status.update(|status| {
             let are_failing = disks.are_failing();
-            if status.disks_refuse && !are_failing {
-                status.clear_error();
+            if std::mem::replace(&mut self.were_failing, are_failing) && !are_failing {
+                status.clear_error(Subsystem::Disks);
             }
             status.disks_refuse = are_failing && hung.is_none();
             status.disks_wait_ms = u64::try_from(waited.as_millis()).unwrap_or(u64::MAX);

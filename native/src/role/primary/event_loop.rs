@@ -191,13 +191,21 @@ impl<P: Ports> Primary<P> {
             self.guest.disks().set_unbounded(is_exempt);
         }
         let for_throttle = self.throttles(now);
-        let reasons = self.pause_reasons(engine, now, for_throttle);
+        let mut reasons = self.pause_reasons(engine, now, for_throttle);
+        reasons.for_memory = !self.may_buffer_more(engine);
         let (change, pages) = (
             (self.guest.reasons(), reasons),
             self.capture.pending().count(),
         );
         (self.pause_log).note(engine, change, &self.output, &self.peer, pages);
         Ok(self.guest.reconcile(engine, reasons)?)
+    }
+
+    /// Whether the node has room for more packets and disk writes, and for the send queue's copy of them all.
+    fn may_buffer_more(&mut self, engine: &Engine<P>) -> bool {
+        let bytes = self.output.buffer().bytes() + self.guest.disks().buffered_bytes();
+        let has_room = |step_bytes| engine.ports.has_memory(step_bytes + bytes);
+        self.buffer_growth.allows(bytes, engine.now(), has_room) || !self.output.is_replicated()
     }
 
     /// Whether the initial sync pauses the guest at `now`.
@@ -351,7 +359,7 @@ impl<P: Runtime> Primary<P> {
             }
             Ok(next) => return Ok(next),
             // An I/O error is often seen before the VM's exit. Prefer the exit reason, which is more informative.
-            Err(Fatal::Guest(error)) if engine.ports.has_exited(&self.guest.vm, &error) => {
+            Err(fatal) if engine.ports.has_exited(&self.guest.vm, &fatal) => {
                 self.guest.vm.exit_error().into()
             }
             Err(fatal) => fatal,

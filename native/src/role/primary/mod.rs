@@ -60,10 +60,11 @@ use self::scrub::Scrub;
 pub use self::startup::PrimaryInit;
 use self::switchover::demotion::Demotion;
 pub use self::switchover::role_reversal::RetainedReplica;
+use super::growth::Growth;
 use super::refusals::Refusals;
 use super::{Engine, Fatal, Next, PeerLink, Ports, RoleStatus};
 use crate::checkpoint::PausedShare;
-use crate::control::messages::GuestState;
+use crate::control::messages::{GuestState, Subsystem};
 use crate::control::{Event, Role, State};
 use crate::disk::{DiskReplicas, Storage};
 use crate::guest::{Devices, GuestTime, RunControl};
@@ -95,6 +96,8 @@ pub struct Primary<P: Ports> {
     disk_health: DiskHealth,
     paused_share: PausedShare,
     pause_log: PauseLog,
+    /// Watches the buffered packets and disk writes.
+    buffer_growth: Growth,
     refusals: Refusals,
 }
 
@@ -191,7 +194,10 @@ impl<P: Ports> Primary<P> {
                 state == State::Protected && self.guest.policy.is_bottleneck();
             status.slowdown = (self.guest.policy.slowdown()).filter(|_| state == State::Protected);
             status.suspend = self.guest.vm.suspend().filter(|_| role == Role::Primary);
-            status.crash = self.guest.lifecycle.crash();
+            let crash = self.guest.lifecycle.crash();
+            if std::mem::replace(&mut status.crash, crash).is_some() && crash.is_none() {
+                status.clear_error(Subsystem::Guest);
+            }
             status.held_packets = self.output.buffer().packets() as u64;
             status.held_bytes = self.output.buffer().bytes() as u64;
         });
@@ -203,9 +209,8 @@ impl<P: Ports> Primary<P> {
         if let Some(time) = time {
             self.paused_share.note(engine.now(), time.paused);
         } else if self.output.acked_epoch() > 0 {
-            engine.report_error(
-                "guest clocks stop during pauses: this QEMU reads the host clock in an unsupported way".to_owned(),
-            );
+            let message = "guest clocks stop during pauses: this QEMU reads the host clock in an unsupported way";
+            engine.report(Subsystem::Clocks, message.to_owned(), None);
         }
         let percent = self.paused_share.percent();
         let lag_ms = |time: GuestTime| u64::try_from(time.lag.as_millis()).unwrap_or(u64::MAX);

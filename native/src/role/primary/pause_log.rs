@@ -19,6 +19,7 @@ impl PauseCount {
 pub struct PauseLog {
     epoch: PauseCount,
     output_buffer: PauseCount,
+    memory: PauseCount,
 }
 
 impl PauseLog {
@@ -54,6 +55,12 @@ impl PauseLog {
                 bytes = output.buffer().bytes(),
                 times,
                 "the output buffer is nearly full; pausing the guest until its output is acknowledged"
+            );
+        }
+        if let Some(times) = (self.memory).note(reasons.for_memory && !earlier.for_memory) {
+            tracing::warn!(
+                times,
+                "this node is low on memory; pausing the guest until its output and disk writes are acknowledged"
             );
         }
         match (earlier.for_freeze, reasons.for_freeze) {

@@ -9,6 +9,7 @@ use crate::guest::Memory;
 use crate::output_buffer::PacketLog;
 use crate::release::Solo;
 use crate::role::buffers::PrimaryBuffers;
+use crate::role::growth::Growth;
 use crate::role::refusals::Refusals;
 use crate::wire::Fingerprint;
 
@@ -122,6 +123,7 @@ impl<P: Ports> Primary<P> {
             last_published: now,
             disk_health: DiskHealth::new(now),
             paused_share: PausedShare::default(),
+            buffer_growth: Growth::new(engine.sizes.growth_step_bytes),
             pause_log: PauseLog::default(),
             refusals: Refusals::default(),
         }

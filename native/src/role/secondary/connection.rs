@@ -42,13 +42,15 @@ impl<P: Ports> Secondary<P> {
         caller: PeerCaller<P>,
     ) -> Option<PeerCaller<P>> {
         let local = LocalIdentity::of(&engine.spec, &self.fingerprint, self.guest.cpu());
-        match admit(
+        let admitted = admit(
             &local,
             &self.replica,
             engine.outdated_through,
             &engine.accepted_generations,
             &caller.hello,
-        ) {
+        );
+        let (generation, now) = (caller.hello.generation, engine.now());
+        match admitted.and_then(|admission| self.memory.admit(admission, generation, now)) {
             Err((code, message)) => {
                 self.refusals.refuse(engine, caller, code, message);
             }
@@ -103,6 +105,7 @@ impl<P: Ports> Secondary<P> {
             Ok(link) => {
                 // The peer still runs the guest, so it holds no replica.
                 self.role_reversal.holder = None;
+                self.memory.forget_shortage();
                 self.disks.close(self.guest.disks());
                 if admission == Admission::Continue {
                     self.assembly
@@ -165,7 +168,7 @@ impl<P: Ports> Secondary<P> {
         };
         if !connection.sync_rejected && !matches!(why, LinkError::Replaced) {
             let (node, why) = (&connection.node, report::chain(why));
-            engine.report_error(format!("the link from {node} was lost: {why}"));
+            engine.report_replication_error(format!("the link from {node} was lost: {why}"));
         }
         self.publish_status(engine);
     }

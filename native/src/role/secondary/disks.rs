@@ -56,6 +56,11 @@ impl DiskState {
         })
     }
 
+    /// The memory that the partial resync batch takes.
+    pub fn batch_bytes(&self) -> usize {
+        self.copied.charged()
+    }
+
     /// Handles received resync data. A flush ends a batch.
     pub fn handle_copy(&mut self, disks: &impl Storage, payload: &[u8]) -> Result<(), LinkError> {
         let sizes = disks.sizes();

@@ -119,7 +119,7 @@ impl<P: Ports> Secondary<P> {
         let sent = (self.comparison).advance(engine, &self.guest, &self.replica, is_stored, peer);
         self.settle(engine, sent);
         if self.comparison.is_lost() && !self.peer.is_connected() {
-            engine.report_error(format!("{FOLLOWER_LOST}; discarding the replica"));
+            engine.report_replication_error(format!("{FOLLOWER_LOST}; discarding the replica"));
             self.discard_replica();
             self.publish_status(engine);
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::test_restore::Verdict;
 use super::{Connection, Engine, Ports, Secondary, TestRestoreStage, drive_change};
 use crate::compare::Reason;
+use crate::control::messages::Subsystem;
 use crate::disk::{DiskReplicas, Storage};
 use crate::guest::{Devices, Memory, TestRestore};
 use crate::link::LinkError;
@@ -93,6 +94,10 @@ impl<P: Ports> Secondary<P> {
         check_frame_allowed(self.replica.state, *generation, &header)?;
         if header.kind.is_transaction() || header.kind == FrameKind::SyncPages {
             (self.test_restore).check_frame(header.kind, self.replica.is_complete())?;
+        }
+        if header.kind.is_transaction() || header.kind == FrameKind::DiskCopy {
+            let batch_bytes = self.disks.batch_bytes();
+            (self.memory).check(engine, &mut self.assembly, batch_bytes, *generation)?;
         }
         match header.kind {
             kind if kind.is_transaction() => {
@@ -349,7 +354,11 @@ impl<P: Ports> Secondary<P> {
             self.discard_replica();
             let node = &engine.spec.node;
             let cause = code.map(|code| code.on(node));
-            engine.report_error_with(format!("{node} cannot host a replica: {why}"), cause);
+            engine.report(
+                Subsystem::Replication,
+                format!("{node} cannot host a replica: {why}"),
+                cause,
+            );
         } else {
             tracing::info!(generation, epoch, "{} passed", P::TestRestore::NAME);
         }

@@ -24,6 +24,7 @@ mod ingress;
 mod machine;
 mod peer;
 mod promotion;
+mod receive_memory;
 mod role_reversal;
 mod test_restore;
 
@@ -33,6 +34,7 @@ use self::disks::DiskState;
 use self::drive_change::DriveChanges;
 use self::follower::Comparison;
 use self::peer::{Connection, Peer};
+use self::receive_memory::ReceiveMemory;
 use self::role_reversal::{RoleReversal, Tracking};
 use self::test_restore::TestRestoreStage;
 use super::buffers::PrimaryBuffers;
@@ -43,7 +45,7 @@ use super::replica::{Replica, ReplicaState};
 use super::{
     BufferSizes, Engine, Fatal, Next, Ports, RetainedReplica, RoleStatus, SecondaryBuffers,
 };
-use crate::control::messages::{GuestState, SyncProgress};
+use crate::control::messages::{GuestState, Subsystem, SyncProgress};
 use crate::control::{ReplyHandle, Role};
 use crate::disk::Storage;
 use crate::guest::{Devices, Memory, Ram, RunControl, Vm};
@@ -57,6 +59,7 @@ pub struct Secondary<P: Ports> {
     guest: P::Vm,
     fingerprint: Fingerprint,
     assembly: Assembler,
+    memory: ReceiveMemory,
     replica: Replica,
     hasher: RamHasher,
     peer: Peer<P>,
@@ -148,6 +151,7 @@ impl<P: Ports> Secondary<P> {
         let now = engine.now();
         let secondary = Self {
             assembly,
+            memory: ReceiveMemory::new(engine.sizes.growth_step_bytes),
             primary_buffers,
             guest,
             fingerprint,
@@ -231,9 +235,9 @@ impl<P: Ports> Secondary<P> {
         (self.fingerprint, self.role_reversal.tracking) = (next.fingerprint, Tracking::Off);
         (self.guest).set_time_catch_up(engine.spec.time_catch_up_max());
         if let Err(error) = engine.ports.record_drive_change(&next.change) {
-            engine.report_error(format!(
-                "{error}; a cold boot on this node may restore the previous medium"
-            ));
+            let message =
+                format!("{error}; a cold boot on this node may restore the previous medium");
+            engine.report(Subsystem::Disks, message, None);
         }
         engine.publish_guest(&self.guest);
         tracing::info!(change = ?next.change, "changed a drive of the replica");

@@ -79,7 +79,7 @@ impl RoleReversal {
     fn abort<P: Ports>(&mut self, engine: &Engine<P>, error: &GuestError) {
         self.tracking = Tracking::Off;
         let why = report::chain(error);
-        engine.report_error(format!(
+        engine.report_replication_error(format!(
             "failed to prepare the role reversal on the switchover target: {why}"
         ));
     }

@@ -284,6 +284,10 @@ impl Storage for SimulatedDisks {
         })
     }
 
+    fn buffered_bytes(&self) -> usize {
+        self.state.borrow().buffer.charged()
+    }
+
     fn has_buffered_writes(&self) -> bool {
         self.state.borrow().buffer.charged_to_epoch() > 0
     }

@@ -65,6 +65,8 @@ pub struct Assembler {
     retained_bytes: usize,
     /// The size of the largest recent transaction. It decays with each smaller one.
     peak_bytes: usize,
+    /// How much of the buffer earlier transactions have written. Only that part takes memory.
+    resident_bytes: usize,
     phase: Phase,
     generation: u64,
     next_epoch: u64,
@@ -90,6 +92,7 @@ impl Assembler {
             limit_bytes,
             retained_bytes: STAGING_RETAINED_BYTES.min(limit_bytes),
             peak_bytes: 0,
+            resident_bytes: 0,
             phase: Phase::Unready,
             generation: 0,
             next_epoch: 0,
@@ -132,6 +135,7 @@ impl Assembler {
         );
         self.grow(bytes)?;
         self.staged.resize(bytes, 0);
+        self.resident_bytes = self.resident_bytes.max(bytes);
         self.staged.clear();
         self.retained_bytes = self.retained_bytes.max(bytes);
         Ok(())
@@ -165,6 +169,26 @@ impl Assembler {
         );
         self.drop_staged();
         self.phase = Phase::Unready;
+    }
+
+    /// Like [`Self::abandon`], and frees the memory beyond the reserve.
+    ///
+    /// # Panics
+    /// If a complete transaction has not been applied and reset.
+    pub fn free(&mut self) {
+        self.abandon();
+        self.peak_bytes = 0;
+        self.drop_staged();
+    }
+
+    /// The memory that the buffers take.
+    pub fn memory_bytes(&self) -> usize {
+        self.resident_bytes.max(self.staged.len()) + self.writes.charged()
+    }
+
+    /// The size of the staged packets.
+    pub fn packet_bytes(&self) -> usize {
+        self.staged.len() - self.device_end
     }
 
     /// Processes a frame whose checksums and sequence number [`super::FrameReader`] has verified.
@@ -394,11 +418,13 @@ impl Assembler {
     fn drop_staged(&mut self) {
         // A series of large transactions must not fault the buffer in each time.
         self.peak_bytes = (self.staged.len()).max(self.peak_bytes - self.peak_bytes / PEAK_DECAY);
+        let written = self.resident_bytes.max(self.staged.len());
         self.staged.clear();
         self.staged.shrink_to(
             self.retained_bytes
                 .max(2 * self.peak_bytes.min(PEAK_MAX_BYTES)),
         );
+        self.resident_bytes = written.min(self.staged.capacity());
         self.page_payloads.clear();
         self.page_payloads
             .shrink_to(self.staged.capacity() / PAGE_BYTES);

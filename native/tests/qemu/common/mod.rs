@@ -11,6 +11,7 @@
 
 #[path = "../../common/built.rs"]
 mod built;
+pub mod cgroup;
 pub mod client;
 pub mod clock;
 pub mod compare;

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use super::encoding::Encoded;
+use super::spare_memory::may_queue;
 use super::{Capture, Checkpoints};
 use crate::checkpoint::{NewPages, SyncMode};
 use crate::role::primary::{Engine, Fatal, Peer, Ports};
@@ -59,6 +60,7 @@ impl<P: Ports> Checkpoints<'_, P> {
             encoder,
             costs,
             digest_memory,
+            queue_growth,
             ..
         } = &mut *self.capture;
         // A follower would miss the input that precedes its checkpoint.
@@ -66,12 +68,14 @@ impl<P: Ports> Checkpoints<'_, P> {
             && guest.may_run()
             && peer.is_confirmed()
             && engine.tuning.sync_mode != SyncMode::Compare;
-        let mut serve = |engine: &mut Engine<P>, peer: &mut Peer<P>| {
+        let mut serve = |engine: &mut Engine<P>, peer: &mut Peer<P>, must_wait: bool| {
             ingress.deliver(engine, guest, output, peer, comparison, true)?;
             output.read(engine, guest)?;
             let (now, policy) = (engine.now(), &guest.policy);
             if guest.may_run()
-                && (policy.is_full(now) || policy.backlog_full_at().is_some_and(|at| now >= at))
+                && (must_wait
+                    || policy.is_full(now)
+                    || policy.backlog_full_at().is_some_and(|at| now >= at))
             {
                 guest.pause_for_backlog(engine)?;
             }
@@ -79,9 +83,13 @@ impl<P: Ports> Checkpoints<'_, P> {
         };
         let (began, encoded, written) = (engine.now(), peer.bytes_encoded(), peer.bytes_written());
         let (mut writing, mut served) = (Duration::ZERO, Ok(()));
-        let mut write = |engine: &Engine<P>, peer: &mut Peer<P>| {
+        let mut write = |engine: &Engine<P>, peer: &mut Peer<P>, waits: bool| {
             let began = engine.now();
-            flush_early(peer, staging.body());
+            if waits {
+                peer.drain(engine, staging.body());
+            } else {
+                flush_early(peer, staging.body());
+            }
             writing += engine.now() - began;
         };
         let new_pages = if let Some(link) = peer
@@ -92,7 +100,7 @@ impl<P: Ports> Checkpoints<'_, P> {
                 encoder.cache().base(page)
             });
             link.encoder().end_pages();
-            write(engine, peer);
+            write(engine, peer, false);
             NewPages::default()
         } else {
             let creates_digests =
@@ -101,10 +109,14 @@ impl<P: Ports> Checkpoints<'_, P> {
                 if let Some(link) = peer.sender() {
                     link.encoder().batch(batch, staging.body());
                 }
-                write(engine, peer);
+                write(engine, peer, false);
                 peer.alive(engine)();
+                let must_wait = !may_queue(queue_growth, engine, peer);
                 if serves_guest && served.is_ok() {
-                    served = serve(engine, peer);
+                    served = serve(engine, peer, must_wait);
+                }
+                if must_wait {
+                    write(engine, peer, true);
                 }
             })
         };

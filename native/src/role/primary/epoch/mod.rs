@@ -23,6 +23,7 @@ use super::{
 use crate::checkpoint::{Compression, EncodingSelector, PageEncoder, Staging};
 use crate::guest::{GuestError, Memory, Vm};
 use crate::role::buffers::CaptureBuffers;
+use crate::role::growth::Growth;
 use crate::support::fault::{Fault, is_injected};
 use crate::support::page_set::PageSet;
 
@@ -51,6 +52,7 @@ pub struct Capture {
     encoder: PageEncoder,
     staging_memory: SpareMemory,
     digest_memory: SpareMemory,
+    queue_growth: Growth,
     costs: EncodingCosts,
     /// Pages still to send, in addition to those dirtied since the last scan (I5).
     pending: PageSet,
@@ -70,6 +72,7 @@ impl Capture {
             encoder: PageEncoder::new(engine.sizes, pages, buffers.delta_cache, workers),
             staging_memory: SpareMemory::default(),
             digest_memory: SpareMemory::default(),
+            queue_growth: Growth::new(engine.sizes.growth_step_bytes),
             costs: EncodingCosts::new(engine.tuning.compression),
             pending: buffers.pending,
             captured: buffers.captured,

@@ -5,6 +5,7 @@
 use super::Execution;
 use crate::control::ReplyHandle;
 use crate::control::messages::CrashKind;
+use crate::control::messages::Subsystem;
 use crate::guest::{RunControl, RunState};
 use crate::role::primary::{Engine, Fatal, Ports};
 use crate::role::report_run_state;
@@ -86,7 +87,8 @@ impl<P: Ports> Execution<P> {
                 self.resume(engine)?;
             }
             CrashAction::Preserve => {
-                engine.report_error("the guest is paused after a panic or watchdog timeout; run kemari reset to boot it again".to_owned());
+                let message = "the guest is paused after a panic or watchdog timeout; run kemari reset to boot it again";
+                engine.report(Subsystem::Guest, message.to_owned(), None);
             }
         }
         Ok(action == CrashAction::Preserve)

@@ -31,6 +31,8 @@ pub struct PauseReasons {
     pub for_freeze: bool,
     /// The initial sync is throttling the guest.
     pub for_throttle: bool,
+    /// The node has no memory for further packets and disk writes.
+    pub for_memory: bool,
 }
 
 impl PauseReasons {
@@ -47,18 +49,19 @@ impl PauseReasons {
             || (self.for_backlog && !earlier.for_backlog)
             || (self.for_freeze && !earlier.for_freeze)
             || (self.for_throttle && !earlier.for_throttle)
+            || (self.for_memory && !earlier.for_memory)
     }
 
     /// Whether the guest is paused for a reason that outlasts a checkpoint.
     fn is_long_pause(self) -> bool {
-        self.for_output_buffer || self.for_freeze
+        self.for_output_buffer || self.for_memory || self.for_freeze
     }
 
     /// The reason shown in the status. Throttle and backlog pauses are omitted, because they are as brief as checkpoint pauses.
     pub fn shown(self) -> Option<PausedFor> {
         [
             (self.for_freeze, PausedFor::Freeze),
-            (self.for_output_buffer, PausedFor::Hold),
+            (self.for_output_buffer || self.for_memory, PausedFor::Hold),
             (self.for_ack, PausedFor::Ack),
             (self.for_epoch, PausedFor::Epoch),
         ]

@@ -81,7 +81,7 @@ impl InitialSync {
             } else {
                 "the guest is unprotected until it writes less"
             };
-            engine.report_error(format!(
+            engine.report_replication_error(format!(
                 "guest disk writes exceed {speed} to {}; {then}",
                 parts.peer.name()
             ));

@@ -3,13 +3,14 @@
 //! In the second case, the old link stays in use until the secondary accepts the new one. Both sides then handle the
 //! replacement like a reconnection, so the replica is kept.
 
+use std::io::ErrorKind::{ConnectionRefused, HostUnreachable, PermissionDenied, TimedOut};
 use std::time::Duration;
 
 use super::Peer;
 use super::ack_timeout::AckTimeout;
 use super::delay::DelayMeter;
 use super::dial_errors::DialErrors;
-use crate::control::Status;
+use crate::control::messages::Subsystem;
 use crate::guest::Vm;
 use crate::limits::{RELINK_PAUSE, WRONG_PEER_BACKOFF};
 use crate::link::{Dial, DialError};
@@ -112,7 +113,7 @@ impl<P: Ports> Peer<P> {
                 }
                 Some(problem) if self.link.is_some() => problem,
                 Some(problem) => {
-                    engine.report_error(problem);
+                    engine.report_replication_error(problem);
                     // An immediate retry would reach the same node.
                     self.back_off(engine, output, WRONG_PEER_BACKOFF);
                     return None;
@@ -128,7 +129,7 @@ impl<P: Ports> Peer<P> {
         let welcome = accepted.welcome;
         let has_new_settings = engine.link_revisions.established.get() != accepted.revision;
         if has_new_settings {
-            (engine.shared_status).update(Status::clear_error);
+            (engine.shared_status).update(|status| status.clear_error(Subsystem::Replication));
         }
         engine.note_established(accepted.revision);
         self.reconnect.connected();
@@ -179,7 +180,7 @@ impl<P: Ports> Peer<P> {
             }
         }
         if self.dial_errors.note(&message, now) {
-            engine.report_error_with(message, cause);
+            engine.report(Subsystem::Replication, message, cause);
         }
     }
 }
@@ -220,8 +221,18 @@ fn oldest_protocol(machine: &Machine) -> u16 {
 }
 
 fn reason_code(error: &DialError) -> Option<ReasonCode> {
-    matches!(error, DialError::Refused { refuse, .. } if refuse.code == RefuseCode::Storage)
-        .then_some(ReasonCode::StorageDiffers)
+    match error {
+        // A firewall causes each of these errors.
+        DialError::Connect { source, .. } => matches!(
+            source.kind(),
+            TimedOut | ConnectionRefused | HostUnreachable | PermissionDenied
+        )
+        .then_some(ReasonCode::PeerUnreachable),
+        DialError::Refused { refuse, .. } if refuse.code == RefuseCode::Storage => {
+            Some(ReasonCode::StorageDiffers)
+        }
+        _ => None,
+    }
 }
 
 fn explain(node: &str, error: &DialError, machine: &Machine) -> String {
@@ -246,7 +257,7 @@ mod tests {
     use crate::wire::Refuse;
 
     #[test]
-    fn only_the_code_of_a_refusal_gives_a_reason_code() {
+    fn the_code_of_a_refusal_gives_the_reason_code_and_its_message_does_not() {
         let refused = |code| DialError::Refused {
             address: ([10, 0, 0, 2], 7900).into(),
             refuse: Refuse {

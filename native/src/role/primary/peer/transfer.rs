@@ -55,6 +55,14 @@ impl<P: Ports> Peer<P> {
         link.flush_all(staged, timeout, &engine.clock, beat)
     }
 
+    /// Like [`Self::flush_all`], but only records an error.
+    pub fn drain(&mut self, engine: &Engine<P>, staged: &[u8]) {
+        if self.sender().is_some() {
+            tracing::debug!("no spare memory for the send queue; waiting for the link");
+            self.failure = self.flush_all(engine, staged).err();
+        }
+    }
+
     /// Writes and reads without blocking. Returns a recorded write error too.
     pub fn exchange(&mut self, staged: &[u8]) -> Result<(), LinkError> {
         self.flush(staged);

@@ -104,7 +104,7 @@ impl<P: Ports> Demotion<P> {
                 peer.queue(ControlKind::Prepare, generation, epoch, &next.to_le_bytes());
                 peer.flush(staged);
             }
-            Err(why) => engine.report_error(format!(
+            Err(why) => engine.report_replication_error(format!(
                 "role reversal is not possible; the switchover will need a new initial sync: {why}"
             )),
         }
