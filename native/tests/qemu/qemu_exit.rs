@@ -50,17 +50,13 @@ fn kill_slowly(pid: u32) {
         .find(|&task| task != raw)
         .expect("a second thread");
     // SAFETY: without options, PTRACE_SEIZE accesses no memory.
-    assert_eq!(
-        unsafe { libc::ptrace(libc::PTRACE_SEIZE, task, 0_usize, 0_usize) },
-        0
-    );
+    let seized = unsafe { libc::ptrace(libc::PTRACE_SEIZE, task, 0_usize, 0_usize) };
+    assert_eq!(seized, 0, "trace the thread");
     signal_process(pid, Signal::KILL);
     thread::sleep(Duration::from_secs(2));
     // SAFETY: the status pointer may be null.
-    assert_eq!(
-        unsafe { libc::waitpid(task, ptr::null_mut(), libc::__WALL) },
-        task
-    );
+    let reaped = unsafe { libc::waitpid(task, ptr::null_mut(), libc::__WALL) };
+    assert_eq!(reaped, task);
 }
 
 #[test]
