@@ -51,7 +51,8 @@ check prettier npx --no-install prettier --check --log-level warn --cache --cach
 check tsc npx --no-install tsc --noEmit --incremental --tsBuildInfoFile cache/lint/tsc.json
 check rustfmt in_native cargo fmt --all --check
 check rustfmt-fuzz in_fuzz cargo fmt --check
-check clippy in_native cargo clippy --locked --workspace --all-targets -- -D warnings
+# The incremental cache of the dev profile would slow the first run.
+check clippy in_native env CARGO_INCREMENTAL=0 cargo clippy --locked --workspace --all-targets -- -D warnings
 # Reuse the engine's compiled dependencies. The libFuzzer binaries are not linked.
 check clippy-fuzz in_fuzz cargo clippy --locked --all-targets --target-dir ../target -- -D warnings
 check shellcheck shell_check
