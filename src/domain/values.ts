@@ -77,14 +77,8 @@ export function sizeMib(
   return undefined;
 }
 
-/** Commas are excluded because they separate QEMU's options. */
 export function absolutePath(element: ElementReader, path: Text): Text {
-  return matching(
-    element,
-    path,
-    /^\/[^\p{Cc},]{1,1023}$/u,
-    'an absolute path of at most 1024 characters, without commas',
-  );
+  return matching(element, path, /^\/\P{Cc}{1,1023}$/u, 'an absolute path of at most 1024 characters');
 }
 
 /** Parses the text of an element as a path. */

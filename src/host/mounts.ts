@@ -65,7 +65,10 @@ export async function mountContaining(path: string): Promise<v.InferOutput<typeo
 
 /** The mount points in /etc/fstab, whether or not they are mounted. */
 export async function fstabMountPoints(): Promise<readonly string[]> {
-  return await lines('findmnt', ['--fstab', '--list', '--noheadings', '--output', 'TARGET']);
+  // The other output formats escape the characters that the locale lacks.
+  const text = await lines('findmnt', ['--fstab', '--json', '--list', '--output', 'TARGET,FSTYPE']);
+  const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), findmntOutput), text.join(''));
+  return parsed.success ? parsed.output.filesystems.map(({ target }) => target) : [];
 }
 
 /** Resolves the symbolic links in the part of `path` that exists. */

@@ -1,6 +1,7 @@
 import { attributeName } from '../common/node-attributes.js';
 import { descendants, type Element } from '../common/xml.js';
 import { exitCode } from './exit-codes.js';
+import { fromAscii } from './ascii.js';
 import { mayBeShortened, wholeReason } from './exit-reason.js';
 import { INFINITY } from './resource-settings.js';
 
@@ -163,7 +164,7 @@ export function readClusterStatus(document: Element): ClusterStatus {
       operation: failure.attributes.get('op_key') ?? failure.attributes.get('id') ?? '',
       node: failure.attributes.get('node') ?? '',
       exit_code: Number(failure.attributes.get('exitcode')),
-      exit_reason: unescapeReason(failure.attributes.get('exitreason') ?? ''),
+      exit_reason: fromAscii(unescapeReason(failure.attributes.get('exitreason') ?? '')),
     })),
     bans: descendants(document, 'ban')
       .filter(({ attributes }) => Number(attributes.get('weight')) <= -INFINITY)
@@ -178,7 +179,7 @@ export function readClusterStatus(document: Element): ClusterStatus {
         descendants(node, 'attribute').map(({ attributes }) => ({
           node: node.attributes.get('name') ?? '',
           name: attributes.get('name') ?? '',
-          value: attributes.get('value') ?? '',
+          value: fromAscii(attributes.get('value') ?? ''),
         })),
       ),
     ),

@@ -2,6 +2,7 @@ import { execa } from 'execa';
 import { AgentError, quote } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { descendants, type Element } from '../common/xml.js';
+import { fromAscii, toAscii } from './ascii.js';
 import { parseCib } from './cib.js';
 import { readClusterStatus, withWholeReasons, type ClusterStatus } from './cluster-status.js';
 import { lastFencings, type FencingRecord } from './fencing-history.js';
@@ -174,7 +175,7 @@ export async function setAttribute(
   value: string,
   timeout_ms?: number,
 ): Promise<void> {
-  await tool('attrd_updater', ['-n', name, '-N', node, '-U', value], limits.cib_bytes, timeout_ms);
+  await tool('attrd_updater', ['-n', name, '-N', node, '-U', toAscii(value)], limits.cib_bytes, timeout_ms);
 }
 
 /** Sets an attribute with a delay, which keeps the CIB write out of a failover. */
@@ -186,7 +187,7 @@ export async function setDampenedAttribute(
 ): Promise<void> {
   await tool(
     'attrd_updater',
-    ['-n', name, '-N', node, '-B', value, '-d', '3s'],
+    ['-n', name, '-N', node, '-B', toAscii(value), '-d', '3s'],
     limits.cib_bytes,
     timeout_ms,
   );
@@ -199,7 +200,12 @@ export async function setPrivateAttribute(
   value: string,
   timeout_ms?: number,
 ): Promise<void> {
-  await tool('attrd_updater', ['-p', '-n', name, '-N', node, '-U', value], limits.cib_bytes, timeout_ms);
+  await tool(
+    'attrd_updater',
+    ['-p', '-n', name, '-N', node, '-U', toAscii(value)],
+    limits.cib_bytes,
+    timeout_ms,
+  );
 }
 
 /** Also succeeds if the attribute does not exist. */
@@ -247,7 +253,7 @@ async function queryAttrd(which: readonly string[]): Promise<ReadonlyMap<string,
 export function readAttributes(answer: Element): ReadonlyMap<string, string> {
   const pairs = descendants(answer, 'attribute').map(({ attributes }) => [
     attributes.get('host') ?? '',
-    attributes.get('value') ?? '',
+    fromAscii(attributes.get('value') ?? ''),
   ]);
   return new Map(pairs.filter((one): one is [string, string] => one.every((text) => text !== '')));
 }

@@ -109,7 +109,6 @@ test.each([
   ['>hvm<', '>linux<', 7, '<type> has "linux": write hvm'],
   ['<kernel>/boot/vmlinuz</kernel>', '', 6, '<os> lacks <kernel>: add <kernel>FILE</kernel>'],
   ['/boot/initrd', 'boot/initrd', 9, '<initrd> has "boot/initrd": write an absolute path'],
-  ['/boot/initrd', '/boot/a,readonly=off', 9, 'without commas'],
   ['</os>', '<loader>/OVMF_CODE.fd</loader></os>', 10, "<loader> must have readonly='yes'"],
   ['</os>', '<nvram>/x</nvram></os>', 6, '<os> lacks a <loader> path'],
   ['<features>', "<cpu mode='host-model'/><features>", 11, "<cpu mode='host-model'> is not supported"],

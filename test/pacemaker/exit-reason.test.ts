@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { exitReasonLine } from '../../src/pacemaker/exit-reason.js';
+import { fromAscii } from '../../src/pacemaker/ascii.js';
+import { exitReasonLine, mayBeShortened, wholeReason } from '../../src/pacemaker/exit-reason.js';
 
 test('a reason is one line, without what Pacemaker would escape', () => {
   expect(exitReasonLine('/etc/vm1.xml:15: <disk> in\n<devices>\u001b[31m is not supported ')).toBe(
@@ -8,7 +9,9 @@ test('a reason is one line, without what Pacemaker would escape', () => {
 });
 
 test('a reason is ASCII, so that Pacemaker cannot cut it within a character', () => {
-  expect(exitReasonLine('Grüße… 90 °C \uFFFD \ud83d 漢 ＜')).toBe('ocf-exit-reason:Gru?e... 90 C ? ? ? [\n');
+  expect(exitReasonLine('Grüße… 90 °C \uFFFD \ud83d 漢 ＜')).toBe(
+    `${String.raw`ocf-exit-reason:Gr\u00fc\u00dfe... 90 \u00b0C \ufffd \ud83d \u6f22 \uff1c`}\n`,
+  );
 });
 
 /** What Pacemaker stores: 128 bytes of the last exit reason. */
@@ -40,4 +43,12 @@ test('a long reason stays whole in the log, and Pacemaker stores its first claus
   expect(stored(reason)).toBe('the script failed ... (see kemari doctor)');
   expect(stored('unreachable '.repeat(20))).toBe(`${'unreachable '.repeat(10)}...`);
   expect(stored('x'.repeat(200))).toBe('x'.repeat(128));
+});
+
+test.for([30, 31, 32, 33, 34, 35])('a reason in another script is restored after %i letters', (length) => {
+  const reason = `/${'x'.repeat(length)}/${'диск'.repeat(10)}.img was not found: mount its storage`;
+  const shortened = fromAscii(stored(reason));
+  expect(reason.startsWith(shortened.replace(/ \.\.\.$/, ''))).toBe(true);
+  expect(mayBeShortened(shortened)).toBe(true);
+  expect(wholeReason(shortened, 'n1', reason)).toBe(reason);
 });

@@ -8,9 +8,13 @@ export const HOST_EXAMPLE = "<host name='10.0.0.9' port='10809'/>";
 const NBD_PORT = 10_809;
 const ISCSI_PORT = 3260;
 const CEPH_DEFAULT_PORTS = 0;
-const RBD_NAME = /^([\w.+= -]{1,255})\/(?:([\w.+= -]{1,255})\/)?([\w.+= -]{1,255})$/;
-const ISCSI_NAME = /^[\w.:-]{1,223}$/;
-const ISCSI_UNIT = /^([\w.:-]{1,223})(?:\/(\d{1,4}))?$/;
+/** Ceph reserves "/" and "@". In libvirt's older syntax, a colon starts a list of options. */
+const RBD_PART = String.raw`([^\p{Cc}/@:]{1,255})`;
+const RBD_NAME = new RegExp(`^${RBD_PART}/(?:${RBD_PART}/)?${RBD_PART}$`, 'u');
+const RBD_SNAPSHOT = /^[^\p{Cc}/@]{1,255}$/u;
+/** The letters and digits of all scripts are valid (RFC 3722). */
+const ISCSI_NAME = /^[\p{L}\p{M}\p{N}_.:-]{1,223}$/u;
+const ISCSI_UNIT = /^([\p{L}\p{M}\p{N}_.:-]{1,223})(?:\/(\d{1,4}))?$/u;
 
 function readServer(server: ElementReader | undefined, defaultPort: number): Server | undefined {
   if (!server) return undefined;
@@ -41,7 +45,12 @@ function readAuth(
 
 function readNbd(source: ElementReader): DiskSource | undefined {
   source.choice('tls', ['no']);
-  const name = matching(source, source.attribute('name'), /^[\w./-]{0,255}$/, 'letters, digits and "_./-"');
+  const name = matching(
+    source,
+    source.attribute('name'),
+    /^\P{Cc}{0,255}$/u,
+    'one line of at most 255 characters',
+  );
   const server = readServer(source.requiredChild('host', HOST_EXAMPLE), NBD_PORT);
   return server && { kind: 'nbd', ...server, export: name ?? '' };
 }
@@ -56,7 +65,7 @@ function readRbd(disk: ElementReader, source: ElementReader): DiskSource | undef
     config: config && absolutePath(config, config.required('file', '/etc/ceph/ceph.conf')),
     snapshot:
       snapshot &&
-      matching(snapshot, snapshot.required('name', 'NAME'), /^[\w.+=: -]{1,255}$/, 'the name of a snapshot'),
+      matching(snapshot, snapshot.required('name', 'NAME'), RBD_SNAPSHOT, 'the name of a snapshot'),
     ...readAuth(disk, source, 'ceph'),
   };
   const [, pool, namespace, image] = RBD_NAME.exec(name ?? '') ?? [];

@@ -17,7 +17,7 @@ import { readSyncRecord } from '../../state/sync-record.js';
 import type { BootEvidence } from '../../fencing/promotion/evidence.js';
 import type { EngineSession } from '../process/engine-session.js';
 import { advise } from './advise.js';
-import { candidateAttribute, forcedBootAttribute } from './attributes.js';
+import { candidateAttribute, forcedBootAttribute, type Advice } from './attributes.js';
 import { BootGate } from './boot-gate.js';
 import { BootOrder } from './boot-order.js';
 import {
@@ -174,7 +174,7 @@ export class BootWatch {
       const { boot_wait } = this.#parts.store.model;
       const advice = boot_wait
         ? boot_wait.advice
-        : advise({ ...evidence, ...this.#obstacles, missing_address });
+        : (this.#adviseRejection() ?? advise({ ...evidence, ...this.#obstacles, missing_address }));
       this.#advise(isEmpty ? advice : undefined);
       const mayResync = durable.generation > 0 || this.gate.ownsReplicas;
       if (mayResync !== undefined) await this.#accept(session, mayResync ? rejoin.accepted : NO_GENERATIONS);
@@ -182,6 +182,15 @@ export class BootWatch {
     } catch (error) {
       if (error !== stateStore.failure) log.warn(messageOf(error));
     }
+  }
+
+  #adviseRejection(): Advice | undefined {
+    const { launch, attributes, paths } = this.#parts;
+    if (attributes.rejection === undefined) return undefined;
+    return {
+      reason: `${launch.node} ${attributes.rejection}`,
+      next_step: `read the whole error in ${paths.log} on ${launch.node}, and correct the value that it names`,
+    };
   }
 
   async #missingAddress(): Promise<string | undefined> {

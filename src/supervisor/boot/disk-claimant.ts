@@ -34,12 +34,15 @@ export class DiskClaimant {
     });
   }
 
-  /** @throws AgentError if the cluster does not answer */
+  /** @throws AgentError unavailable: the cluster does not answer; refused: it rejects the claim */
   async findConflict(): Promise<Conflict | undefined> {
     const disks = await this.#update();
     if (disks.length === 0) return undefined;
     const { launch, attributes } = this.#parts;
-    await attributes.settle(['disk_claim']);
+    const isSettled = await attributes.settle(['disk_claim']);
+    // A promote that retried would hold up the whole cluster.
+    if (!isSettled && attributes.rejection !== undefined)
+      throw new AgentError('refused', attributes.rejection);
     // All nodes apply attribute updates in one order. Of two VMs that see their own claim, one also sees the other's.
     if (this.#boot !== 'none' && !(await this.#isPublished()))
       throw new AgentError('unavailable', 'the cluster has not accepted the disk claim yet: check crm_mon');

@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf } from '../../common/error.js';
+import { messageOf, systemCodeOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
+import { ToolUsageError } from '../../pacemaker/tools.js';
 
 export interface AttributeWriter {
   read(max_age_ms: number): Promise<string | undefined>;
@@ -20,6 +21,7 @@ export class AttributeReconciler {
   /** Undefined if unknown, for example at startup, when an earlier supervisor may have left a value. */
   #written: string | null | undefined;
   #work: Promise<void> | undefined;
+  #rejection: string | undefined;
 
   constructor(writer: AttributeWriter, onError: (message: string) => void) {
     this.#writer = writer;
@@ -28,6 +30,11 @@ export class AttributeReconciler {
 
   get wanted(): string | null {
     return this.#wanted ?? null;
+  }
+
+  /** Why the last write failed, if a retry will fail in the same way. */
+  get rejection(): string | undefined {
+    return this.#rejection;
   }
 
   /** No write is pending. */
@@ -69,14 +76,20 @@ export class AttributeReconciler {
       const value = this.wanted;
       try {
         await this.#writer.write(value);
-        this.#written = value;
+        [this.#written, this.#rejection] = [value, undefined];
       } catch (error) {
         // The write may have taken effect despite the error.
         this.#written = undefined;
+        this.#rejection = isPermanent(error) ? messageOf(error) : undefined;
         this.#onError(messageOf(error));
         await sleep(limits.tick_ms);
       }
     }
     this.#work = undefined;
   }
+}
+
+/** The tool rejects the value, or the value exceeds the kernel's limit for an argument. */
+function isPermanent(error: unknown): boolean {
+  return error instanceof ToolUsageError || (error instanceof Error && systemCodeOf(error.cause) === 'E2BIG');
 }

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Logger } from 'pino';
+import { quote } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { attributeName, NODE_ATTRIBUTES, type AttributeKey } from '../../common/node-attributes.js';
 import { GrowingTimeout } from '../../pacemaker/growing-timeout.js';
@@ -59,6 +60,14 @@ export class OwnAttributes {
 
   wanted(key: AttributeKey): string | null {
     return this.#reconcilers.get(key)?.wanted ?? null;
+  }
+
+  /** Names an attribute that the cluster will never accept with its present value. */
+  get rejection(): string | undefined {
+    for (const [key, { rejection }] of this.#reconcilers)
+      if (rejection !== undefined)
+        return `failed to set the node attribute ${attributeName(key, this.#launch.resource)}: ${quote(rejection)}`;
+    return undefined;
   }
 
   /** Waits a limited time for pending writes. @returns whether they are done */

@@ -6,7 +6,6 @@ import { printable } from '../../common/printable.js';
 import { asProblem, optionalCause, type Problem } from '../../common/reason-code.js';
 import { errorOf } from '../../engine/errors.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
-import { asciiText } from '../../pacemaker/exit-reason.js';
 import { formatTimestamp } from './status-attribute.js';
 import { deriveProtection, primaryConditions } from './protection.js';
 
@@ -127,7 +126,7 @@ function kindOf({ name }: Condition): string {
 
 /** Makes external text safe and short enough for a node attribute. */
 export function attributeText(text: string): string {
-  return elide(asciiText(printable(text)), limits.message_characters);
+  return elide(printable(text), limits.message_characters);
 }
 
 export function formatCondition({ name, since_ms, reason }: DatedCondition): string {

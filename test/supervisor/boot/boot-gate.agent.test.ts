@@ -59,3 +59,42 @@ test('the delay after a failed boot outlasts the engine, and ends with a probe',
   await host.run('monitor', { OCF_RESKEY_CRM_meta_interval: '0' });
   await host.awaitScore('5');
 });
+
+async function writeDisk(host: Host, name: string): Promise<void> {
+  const image = `${host.folder}/${name}`;
+  await writeFile(image, Buffer.alloc(4096, 1));
+  await host.writeDomain({
+    devices: `<disk type='file'><driver type='raw'/><source file='${image}'/><target dev='vda' bus='virtio'/></disk>`,
+  });
+}
+
+test.for(['auto', 'shared'])(
+  'with disk_mode=%s, a guest boots from a disk in another script',
+  async (mode) => {
+    const [host, env] = [await Host.create(), { OCF_RESKEY_disk_mode: mode }];
+    await writeDisk(host, 'büro диск.img');
+    await host.run('start', env);
+    await host.awaitScore('5');
+    expect(await host.run('promote', env)).toMatchObject({ code: 0 });
+    expect(JSON.parse((await host.attribute('kemari-owns-vm1')) ?? '')).toMatchObject({
+      disks: [{ name: `${host.folder}/büro диск.img` }],
+    });
+  },
+);
+
+test.for([
+  ['shared', 'kemari-owns-vm1'],
+  ['auto', 'kemari-candidate-vm1'],
+] as const)(
+  'with disk_mode=%s, a node offers no boot and says why if attrd rejects %s',
+  async ([mode, name]) => {
+    const [host, env] = [await Host.create(), { OCF_RESKEY_disk_mode: mode }];
+    await writeDisk(host, 'a.img');
+    await host.setCluster(`rejects-${name}`);
+    await host.run('start', env);
+    await awaitAdvice(host, `failed to set the node attribute ${name}: attrd_updater failed`);
+    expect(await host.attribute('master-vm1')).not.toBe('5');
+    await host.setCluster(`rejects-${name}`, false);
+    await host.awaitScore('5');
+  },
+);
