@@ -55,13 +55,21 @@ export function parentOf(cib: Element, primitive: Element, ...types: readonly st
     .find((one) => descendants(one, 'primitive').includes(primitive));
 }
 
-/** Returns the command that makes the resource a promotable clone, or undefined if it already is one. */
+/** Returns the commands that make the resource a promotable clone, or undefined if it already is one. */
 export function makePromotableCommand(cib: Element, primitive: Element): string | undefined {
-  const clone = parentOf(cib, primitive, 'clone', 'master');
-  if (!clone) return `pcs resource promotable ${idOf(parentOf(cib, primitive, 'group') ?? primitive)}`;
+  const [clone, group] = [parentOf(cib, primitive, 'clone', 'master'), parentOf(cib, primitive, 'group')];
+  if (clone && isPromotable(cib, clone)) return undefined;
+  // A promotable group would also run its other members on every node, such as an address or a file system.
+  if (group && descendants(group, 'primitive').length > 1)
+    return `pcs resource group remove ${idOf(group)} ${idOf(primitive)}; pcs resource promotable ${idOf(primitive)}`;
+  return clone
+    ? `pcs resource meta ${idOf(clone)} promotable=true`
+    : `pcs resource promotable ${idOf(group ?? primitive)}`;
+}
+
+function isPromotable(cib: Element, clone: Element): boolean {
   const promotable = [clone, ...descendants(cib, 'rsc_defaults')]
     .map((one) => pairsOf(one, 'meta_attributes').get('promotable'))
     .find((value) => value !== undefined);
-  if (clone.name === 'master' || isYes(promotable)) return undefined;
-  return `pcs resource meta ${idOf(clone)} promotable=true`;
+  return clone.name === 'master' || isYes(promotable);
 }
