@@ -2,7 +2,7 @@
 import { AgentError, messageOf } from '../common/error.js';
 import type { Environment } from '../common/paths.js';
 import type { Element } from '../common/xml.js';
-import { syncEndpoints, type SyncEndpoints } from '../config/sync-endpoints.js';
+import { syncEndpoints, type KnownAddresses, type SyncEndpoints } from '../config/sync-endpoints.js';
 import { isCloneInstance, isRunByPacemaker, metaAttribute, resourceName } from '../pacemaker/environment.js';
 import {
   FIRST_SYNC_PORT,
@@ -34,19 +34,21 @@ export interface Endpoints {
 
 /**
  * @param snapshot the CIB, if the cluster answered
+ * @param partial replaces the configured addresses
  * @throws AgentError unavailable: the cluster did not answer, or another start won the race for a port; the caller retries
  */
 export async function chooseEndpoints(
   env: Environment,
   values: ParameterValues,
   snapshot: Element | undefined,
+  partial?: KnownAddresses,
 ): Promise<Endpoints> {
   const resource = resourceName(env);
   const node = await nodeOf(env);
   let port = knownPort(env, values);
   const isAutomatic = isCloneInstance(env) && (values.sync_port === undefined || !values.sync_address);
   const running = isAutomatic ? await runningInstanceReport(resource, node) : undefined;
-  const known = await addressesOf(values, running?.link);
+  const known = partial ?? (await addressesOf(values, running?.link));
   if (port === undefined && [...known.addresses.values()].some((one) => one.port === undefined)) {
     // ocf-tester and manual calls reserve nothing, and also work without a cluster.
     port = isAutomatic

@@ -67,7 +67,7 @@ export async function launchInstance(
   await createConsoleLog(spec.machine.console_log);
   const { uuid: vm_uuid } = vm;
   const { log_level } = values;
-  const peers = await peersAtStart(resource, node, ends);
+  const peers = await peersAtStart(resource, node, endpoints);
   const { allow_unfenced, boot_elsewhere } = values;
   await dropSupersededRestore(paths, node);
   const copied = replicatedDisks(vm, values);
@@ -87,7 +87,7 @@ export async function launchInstance(
     await writeSyncRecord(paths, { ...ends.listen, corosync_link, default_port });
     recordInitialParameters(paths.run_dir, withTexts(env, endpoints.texts));
     // The supervisor reports the configured values that this start could not use.
-    if (chosen.running) writeParameters(paths.run_dir, env);
+    if (chosen.running ?? endpoints.nodes) writeParameters(paths.run_dir, env);
     await recordDomain(paths, values.config);
     await recordDefinition(paths, values.config, vm);
     const child = await startSupervisor(paths, env);

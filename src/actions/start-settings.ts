@@ -3,6 +3,7 @@
 // If no guest runs, they are the configured ones, and an invalid value fails the start. Otherwise the instance must be able
 // to hold a replica. It takes the cold-boot parameters from the running guest, and replaces each unusable value with one
 // that has worked. Its supervisor then reports the differences. A sync address that the host lacks never fails the start.
+// Neither does a name that does not resolve, unless it is the node's own name at its first start.
 import { once } from 'node:events';
 import { access } from 'node:fs/promises';
 import { createServer } from 'node:net';
@@ -12,8 +13,10 @@ import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { Environment, ResourcePaths } from '../common/paths.js';
 import { descendants, type Element } from '../common/xml.js';
+import { UnresolvedNameError } from '../config/resolve-hosts.js';
 import { checkScripts } from '../config/scripts.js';
-import type { SyncEndpoints } from '../config/sync-endpoints.js';
+import { nodesOf } from '../config/sync-addresses.js';
+import type { KnownAddresses, SyncEndpoints } from '../config/sync-endpoints.js';
 import { checkSyncKey } from '../config/sync-key.js';
 import { lacksAddress } from '../host/local-address.js';
 import { isRunByPacemaker } from '../pacemaker/environment.js';
@@ -70,8 +73,7 @@ export async function chooseParameters(
   // The operator may have renamed the file.
   if (await isMissing(resource, guest.values)) local.push('config');
   const inherited = coldBootNames.filter((name) => !local.includes(name));
-  const reading = bounded('reading settings.json', readSettingsRecord(paths.state_dir), limits.disk_stuck_ms);
-  const last = await reading.catch(() => undefined);
+  const last = await readLastSettings(paths.state_dir);
   const invalid = parameterNames.filter((name) => syntaxError(name, configured) !== undefined);
   let texts = { ...configured, ...pickTexts(guest.values, [...inherited, ...invalid]) };
   for (const [names, check] of CHECKS) {
@@ -88,43 +90,72 @@ export async function chooseParameters(
   return { texts, local, running: { values: guest.values, last } };
 }
 
-/** Returns the endpoints, and the parameter values that produce them. @throws AgentError as `chooseEndpoints` */
+function readLastSettings(state_dir: string): Promise<SettingsRecord | undefined> {
+  const reading = bounded('reading settings.json', readSettingsRecord(state_dir), limits.disk_stuck_ms);
+  return reading.catch(() => undefined);
+}
+
+type ChosenEndpoints = Endpoints & {
+  /** The parameter values that produce the endpoints. */
+  readonly texts: ParameterTexts;
+  /** The configured nodes, if some of their names do not resolve. */
+  readonly nodes?: readonly string[];
+};
+
+/** @throws AgentError as `chooseEndpoints` */
 export async function chooseUsableEndpoints(
-  { resource }: ResourcePaths,
+  { resource, state_dir }: ResourcePaths,
   env: Environment,
   { texts, running }: StartParameters,
   cib: Element | undefined,
   deadline: number,
-): Promise<Endpoints & { readonly texts: ParameterTexts }> {
+): Promise<ChosenEndpoints> {
+  const node = await nodeOf(env);
   const withAddresses = (source: ParameterTexts) => ({ ...texts, ...pickTexts(source, ADDRESS_NAMES) });
-  const choose = async (chosen: ParameterTexts) => ({
+  const choose = async (chosen: ParameterTexts, partial?: KnownAddresses) => ({
     ...(await retryUntil(
-      () => chooseEndpoints(withTexts(env, chosen), valuesOf(resource, chosen), cib),
+      () => chooseEndpoints(withTexts(env, chosen), valuesOf(resource, chosen), cib, partial),
       deadline,
     )),
     texts: chosen,
   });
-  if (!running) return await choose(texts);
-  const { last } = running;
-  const node = await nodeOf(env);
-  const configured = () => choose(texts);
-  const previous =
-    last &&
-    (() =>
-      Promise.resolve({
-        ...{ node, ends: last.ends, port: last.port, corosync_link: undefined },
-        texts: withAddresses(last.values),
-      }));
+  const restore = (last: SettingsRecord) => ({
+    ...{ node, ends: last.ends, port: last.port, corosync_link: undefined },
+    texts: withAddresses(last.values),
+  });
   try {
-    return await firstUsable(
-      [configured, previous, () => choose(withAddresses(running.values))],
-      async (choice) => {
-        const chosen = await choice();
-        await checkListen(chosen.ends.listen);
-        return chosen;
-      },
-    );
+    const configured = () => choose(texts);
+    if (!running) return await configured();
+    const { last, values } = running;
+    const previous = last && (() => Promise.resolve(restore(last)));
+    return await chooseListenable(configured, previous, () => choose(withAddresses(values)));
   } catch (error) {
+    // The name server may be a guest. The supervisor applies the configured addresses once they resolve.
+    if (!(error instanceof UnresolvedNameError)) throw error;
+    const last = await readLastSettings(state_dir);
+    if (!last && !error.resolved.has(node)) throw error;
+    const partial = { addresses: error.resolved, from: 'the resolver', is_partial: true } as const;
+    const nodes = await retryUntil(() => nodesOf(valuesOf(resource, texts)), deadline);
+    return { ...(last ? restore(last) : await choose(texts, partial)), nodes };
+  }
+}
+
+type Choice = () => Promise<ChosenEndpoints>;
+
+/** @param inherited uses the parameters of the running guest */
+async function chooseListenable(
+  configured: Choice,
+  previous: Choice | undefined,
+  inherited: Choice,
+): Promise<ChosenEndpoints> {
+  try {
+    return await firstUsable([configured, previous, inherited], async (choice) => {
+      const chosen = await choice();
+      await checkListen(chosen.ends.listen);
+      return chosen;
+    });
+  } catch (error) {
+    if (error instanceof UnresolvedNameError) throw error;
     // The engine waits for a missing address. The previous one comes first, because the configured one may be mistyped.
     return await firstUsable([previous, configured], async (choice) => {
       const chosen = await choice();
@@ -138,11 +169,12 @@ export async function chooseUsableEndpoints(
 export async function peersAtStart(
   resource: string,
   me: string,
-  { peers }: SyncEndpoints,
+  { ends: { peers }, nodes = [] }: ChosenEndpoints,
 ): Promise<string[]> {
   const states = [...(await queryAttributes(attributeName('node_state', resource)))];
   const former = states.filter(([node, text]) => node !== me && (parseNodeState(text)?.generation ?? 0) > 0);
-  return [...new Set([...peers.map(({ node }) => node), ...former.map(([node]) => node)])];
+  const configured = nodes.filter((node) => node !== me);
+  return [...new Set([...peers.map(({ node }) => node), ...configured, ...former.map(([node]) => node)])];
 }
 
 /** @throws the error of the first candidate, if all fail */

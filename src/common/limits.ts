@@ -114,8 +114,6 @@ export const limits = {
   settings_changing_poll_ms: 2_000,
   /** The time for the stop and for the start of an instance that a monitor restarts. */
   restart_instance_ms: 90_000,
-  /** How long a start retries an unknown host name. DNS may be unavailable shortly after boot. */
-  not_found_ms: 10_000,
   /** How long a start retries reading the fencing configuration. */
   fencing_answer_ms: 20_000,
   /** One call of a cluster tool. A healthy attrd or Corosync answers within 10 ms. */
@@ -172,7 +170,7 @@ export const limits = {
   candidate_check_ms: 10_000,
   /** How long a start waits for the search for obstacles to a cold boot, and the poll interval while there is one. */
   boot_check_ms: 5_000,
-  /** The first and the longest delay after a cold boot that has failed without a visible obstacle. */
+  /** The first and the longest delay after a start or a cold boot that has failed without a visible obstacle. */
   boot_retry_ms: 15_000,
   boot_retry_max_ms: 600_000,
   /** How long a start waits for the background publisher of a probe. */
@@ -180,9 +178,9 @@ export const limits = {
   /** How long a deferred start waits for the promotion of the replica, and its poll interval. */
   deferred_start_ms: 10_000,
   deferred_start_poll_ms: 500,
-  /** Poll interval for the missing storage of a failed start, and how long the wait lasts once the cluster shows no failure. */
-  storage_poll_ms: 5_000,
-  storage_forget_ms: 60_000,
+  /** Poll interval for the obstacle of a failed start, and how long the wait lasts once the cluster shows no failure. */
+  start_obstacle_poll_ms: 5_000,
+  start_obstacle_forget_ms: 60_000,
   /** The difference between the wall clocks of two nodes from which doctor reports it. */
   clock_offset_s: 5,
   /** Interval for verifying that a node attribute still exists. The score is verified every second time. */

@@ -22,7 +22,7 @@ export interface ResourcePaths {
   readonly deferred_start: string;
   /** Why the last start failed. It exists until the next stop or start. */
   readonly start_failure: string;
-  /** Exists from the repetition of a start whose storage servers were available, until a start succeeds. */
+  /** The number of failed starts since the last successful one. See `actions/repeat-start.ts`. */
   readonly repeated_start: string;
   readonly state_dir: string;
   readonly state: string;

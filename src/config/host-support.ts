@@ -46,12 +46,14 @@ function missingBridges(vm: Vm, present: readonly string[]): string[] {
 
 /** One message for each hypervisor or network requirement of the VM that this host lacks. */
 export async function missingOnHost(vm: Vm, host: HostProbes): Promise<string[]> {
-  const [hypervisor, bridges] = await Promise.all([
-    vm.xen ? missingInXenHost(vm) : missingForKvm(vm, host),
-    attempt(host.bridges()),
-  ]);
+  const hypervisor = vm.xen ? missingInXenHost(vm) : missingForKvm(vm, host);
+  return (await Promise.all([hypervisor, missingForNetwork(vm, host)])).flat();
+}
+
+/** The network's part of {@link missingOnHost}. */
+export async function missingForNetwork(vm: Vm, host: HostProbes): Promise<string[]> {
+  const bridges = await attempt(host.bridges());
   return [
-    ...hypervisor,
     ...(bridges instanceof AgentError ? [bridges.message] : missingBridges(vm, bridges)),
     ...(await missingForPorts(vm, host)),
   ];

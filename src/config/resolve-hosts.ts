@@ -1,17 +1,15 @@
-import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AgentError, messageOf, systemCodeOf, type ErrorCode } from '../common/error.js';
 import { limits } from '../common/limits.js';
+import { lookUpHost } from '../host/look-up.js';
 import { isWildcard, type SyncAddress, type SyncAddresses } from '../pacemaker/sync-address.js';
 
 type Resolver = (name: string) => Promise<{ readonly address: string }>;
 
-const NOT_FOUND = 'ENOTFOUND';
-
-/** Whether the resolver reported that a host name does not exist. */
-export function isNotFound(error: unknown): boolean {
-  return error instanceof AgentError && systemCodeOf(error.cause) === NOT_FOUND;
+/** A host name has no address at the moment. `resolved` has the addresses of the other nodes. */
+export class UnresolvedNameError extends AgentError {
+  resolved: SyncAddresses = new Map();
 }
 
 /** Inserts the suffix before the first period, as ocf:heartbeat:VirtualDomain does. */
@@ -23,7 +21,7 @@ export function hostNameOf(node: string, suffix: string): string {
 export function lookUpNodes(
   nodes: readonly string[],
   suffix: string,
-  resolve: Resolver = lookup,
+  resolve: Resolver = resolveFirst,
   timeout_ms?: number,
 ): Promise<SyncAddresses> {
   const hosts = new Map(nodes.map((node) => [node, { address: hostNameOf(node, suffix), port: undefined }]));
@@ -37,16 +35,18 @@ export function preferredAddress(addresses: readonly string[]): string | undefin
     .sort((a, b) => Number(isLocalOnly(a)) - Number(isLocalOnly(b)) || isIP(a) - isIP(b))[0];
 }
 
+async function resolveFirst(name: string): ReturnType<Resolver> {
+  return { address: (await lookUpHost(name))[0] ?? '' };
+}
+
 async function resolvePreferred(name: string): ReturnType<Resolver> {
-  const all = await lookup(name, { all: true });
-  // lookup() rejects instead of returning an empty list.
-  return { address: preferredAddress(all.map(({ address }) => address)) ?? '' };
+  return { address: preferredAddress(await lookUpHost(name)) ?? '' };
 }
 
 /**
  * Replaces host names with IP addresses.
  *
- * @throws AgentError bad-config: a name has no address that other nodes can reach; unavailable: the resolver does not answer
+ * @throws UnresolvedNameError, or AgentError for a local address. bad-config: a name has no address that other nodes can reach; unavailable: the resolver does not answer
  */
 export async function resolveHosts(
   hosts: SyncAddresses,
@@ -55,15 +55,17 @@ export async function resolveHosts(
 ): Promise<SyncAddresses> {
   const lookups = [...hosts].map(async ([node, { address: name, port }]): Promise<[string, SyncAddress]> => {
     if (isIP(name) !== 0) return [node, { address: name, port }];
+    const message = (what: string) => `the host name ${name} (node ${node}) ${what}: fix /etc/hosts or DNS`;
     const failure = (what: string, code: ErrorCode, cause?: unknown): AgentError =>
-      new AgentError(code, `the host name ${name} (node ${node}) ${what}: fix /etc/hosts or DNS`, { cause });
+      new UnresolvedNameError(code, message(what), { cause });
     const answer = await Promise.race([
       resolve(name).catch((error: unknown) => {
-        const reason = systemCodeOf(error) ?? messageOf(error);
+        const reason =
+          error instanceof AgentError ? error.message : (systemCodeOf(error) ?? messageOf(error));
         // Other errors may be temporary: getaddrinfo(3) returns EAI_AGAIN while the name server is down.
         throw failure(
           `cannot be resolved (${reason})`,
-          reason === NOT_FOUND ? 'bad-config' : 'unavailable',
+          reason === 'ENOTFOUND' ? 'bad-config' : 'unavailable',
           error,
         );
       }),
@@ -71,16 +73,16 @@ export async function resolveHosts(
     ]);
     if (answer === undefined) throw failure(`was not resolved within ${timeout_ms} ms`, 'unavailable');
     if (isLocalOnly(answer.address))
-      throw failure(`resolves to the local address ${answer.address}`, 'bad-config');
+      throw new AgentError('bad-config', message(`resolves to the local address ${answer.address}`));
     return [node, { address: answer.address, port }];
   });
   // Wait for all lookups, so that the reported error does not depend on timing.
-  return new Map(
-    (await Promise.allSettled(lookups)).map((outcome) => {
-      if (outcome.status === 'rejected') throw outcome.reason;
-      return outcome.value;
-    }),
-  );
+  const outcomes = await Promise.allSettled(lookups);
+  const resolved = new Map(outcomes.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : [])));
+  const failed = outcomes.find((one) => one.status === 'rejected');
+  if (!failed) return resolved;
+  if (failed.reason instanceof UnresolvedNameError) failed.reason.resolved = resolved;
+  throw failed.reason;
 }
 
 function isLocalOnly(address: string): boolean {

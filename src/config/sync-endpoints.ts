@@ -22,6 +22,8 @@ export interface KnownAddresses {
   readonly from: string;
   /** Set if the source is a Corosync link. */
   readonly corosync_link?: number;
+  /** The peers whose names do not resolve are left out. */
+  readonly is_partial?: true;
 }
 
 /**
@@ -29,7 +31,7 @@ export interface KnownAddresses {
  * @throws AgentError bad-config: this node has no address, there is no peer, or two nodes share an endpoint
  */
 export function syncEndpoints(
-  { addresses, from }: KnownAddresses,
+  { addresses, from, is_partial }: KnownAddresses,
   port: number | undefined,
   node: string,
 ): SyncEndpoints {
@@ -61,7 +63,7 @@ export function syncEndpoints(
       `${same.node} and ${one.node} have the same sync address ${one.address}, port ${one.port}: give each node its own`,
     );
   }
-  if (peers.length === 0) {
+  if (peers.length === 0 && !is_partial) {
     throw new AgentError(
       'bad-config',
       `only ${node} has a sync address: add at least one other node to hold the replica`,

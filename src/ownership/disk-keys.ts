@@ -2,7 +2,6 @@
 //
 // Other nodes and later releases compare these keys, so their format must not change.
 import { createHash } from 'node:crypto';
-import { lookup } from 'node:dns/promises';
 import { readFile } from 'node:fs/promises';
 import { bounded } from '../common/bounded.js';
 import { limits } from '../common/limits.js';
@@ -17,6 +16,7 @@ import {
 } from '../domain/disk-source.js';
 import type { Vm } from '../domain/vm.js';
 import { identifyFile } from '../host/disk-facts.js';
+import { lookUpHost } from '../host/look-up.js';
 
 export interface KeyedDisk {
   /** The path or URL in the domain XML. */
@@ -106,7 +106,7 @@ async function cephNames({ monitors, config = '/etc/ceph/ceph.conf' }: RbdSource
 
 async function withAddresses(hosts: readonly string[]): Promise<string[]> {
   const resolve = (host: string) =>
-    bounded(`resolving ${host}`, lookup(host, { all: true }), limits.look_up_ms).catch(() => []);
+    bounded(`resolving ${host}`, lookUpHost(host), limits.look_up_ms).catch(() => []);
   const found = (await Promise.all(hosts.map(resolve))).flat();
-  return [...hosts, ...found.map(({ address }) => address)].map((host) => host.toLowerCase());
+  return [...hosts, ...found].map((host) => host.toLowerCase());
 }

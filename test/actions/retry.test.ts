@@ -2,16 +2,14 @@ import { expect, test, vi } from 'vitest';
 import { retryUntil } from '../../src/actions/retry.js';
 import { monotonic } from '../../src/common/clock.js';
 import { AgentError, type ErrorCode } from '../../src/common/error.js';
+import { UnresolvedNameError } from '../../src/config/resolve-hosts.js';
 
 vi.mock('../../src/common/limits.js', async (original) => {
   const { limits } = await original<typeof import('../../src/common/limits.js')>();
-  return { limits: { ...limits, tick_ms: 10, not_found_ms: 200, cluster_tool_ms: 20, look_up_ms: 50 } };
+  return { limits: { ...limits, tick_ms: 10, cluster_tool_ms: 20, look_up_ms: 50 } };
 });
 
-const failure = (code: ErrorCode, system?: string): AgentError =>
-  new AgentError(code, `${code} ${system ?? ''}`, {
-    cause: system === undefined ? undefined : Object.assign(new Error(system), { code: system }),
-  });
+const failure = (code: ErrorCode): AgentError => new AgentError(code, code);
 
 /** Retries an operation that fails `times` times. @returns the result or error, and the elapsed milliseconds */
 async function asked(error: Error, times: number, timeMs: number): Promise<[unknown, number]> {
@@ -31,12 +29,9 @@ test('a temporary error is retried until the deadline', async () => {
   expect(took).toBeLessThan(600);
 });
 
-test('an unknown host name is retried only briefly', async () => {
-  const unknown = failure('bad-config', 'ENOTFOUND');
-  expect((await asked(unknown, 3, 5000))[0]).toBe('well');
-  const [answer, took] = await asked(unknown, Infinity, 5000);
-  expect(answer).toBe(unknown);
-  expect(took).toBeLessThan(1000);
+test('the action does not wait for a name server', async () => {
+  const silent = new UnresolvedNameError('unavailable', 'no answer');
+  expect((await asked(silent, 1, 5000))[0]).toBe(silent);
 });
 
 test('a permanent error is not retried', async () => {

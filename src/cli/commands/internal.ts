@@ -80,8 +80,8 @@ export const internalCommands: readonly Command[] = [
   },
   {
     name: 'await-storage',
-    summary: 'Repeat a failed start when its missing storage appears',
+    summary: 'Repeat a failed start when its obstacle has passed',
     kind: 'internal',
-    run: async (env) => (await import('../../actions/await-storage.js')).awaitStorage(env),
+    run: async (env) => (await import('../../actions/repeat-start.js')).repeatStart(env),
   },
 ];

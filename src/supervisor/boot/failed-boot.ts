@@ -18,8 +18,12 @@ export type FailedBoot = v.InferOutput<typeof failedBoot>;
 /** Pure. */
 export function nextFailure(last: FailedBoot | undefined, reason: string, now: number): FailedBoot {
   const count = (last?.count ?? 0) + 1;
-  const delay_ms = Math.min(limits.boot_retry_ms * 4 ** (count - 1), limits.boot_retry_max_ms);
-  return { reason, count, retry_at: now + delay_ms };
+  return { reason, count, retry_at: now + retryDelayMs(count) };
+}
+
+/** The delay after `count` failures in a row. Pure. */
+export function retryDelayMs(count: number): number {
+  return Math.min(limits.boot_retry_ms * 4 ** (count - 1), limits.boot_retry_max_ms);
 }
 
 const recordOf = ({ run_dir, resource }: ResourcePaths): string =>

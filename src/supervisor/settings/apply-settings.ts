@@ -3,6 +3,7 @@
 import { AgentError, messageOf } from '../../common/error.js';
 import { limitsOf, tuningOf } from '../../config/engine-spec.js';
 import { requireJournalStaysUsable } from '../../config/journal-obstacle.js';
+import { UnresolvedNameError } from '../../config/resolve-hosts.js';
 import { checkScripts, type ScriptParameter } from '../../config/scripts.js';
 import {
   coldBootNames,
@@ -99,8 +100,9 @@ export async function applySettings(
       record = Object.assign({ ...record, values }, await applying);
       return true;
     } catch (error) {
-      // A cluster or resolver that does not answer says nothing about unchanged settings.
-      const isTemporary = error instanceof AgentError && error.code === 'unavailable';
+      // A cluster or resolver that does not answer says nothing about unchanged settings, unless no peer has an address.
+      const isAlone = error instanceof UnresolvedNameError && record.ends.peers.length === 0;
+      const isTemporary = error instanceof AgentError && error.code === 'unavailable' && !isAlone;
       for (const name of names) rejected[name] = messageOf(error);
       if (names.length === 0 && !isTemporary) rejected[group.names[0]] ??= messageOf(error);
       return false;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { mayRepeatStart } from '../../src/actions/await-storage.js';
+import { mayRepeatStart } from '../../src/actions/repeat-start.js';
 import type { InstanceStatus } from '../../src/pacemaker/cluster-status.js';
 
 function on(node: string, role: string, resource = 'vm1'): InstanceStatus {
