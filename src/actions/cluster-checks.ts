@@ -7,7 +7,7 @@ import { descendants, type Element } from '../common/xml.js';
 import { isRemoteNode, isYes } from '../pacemaker/cib.js';
 import { viewCluster } from '../pacemaker/cluster-view.js';
 import { isRunByPacemaker, metaAttribute, resourceName } from '../pacemaker/environment.js';
-import { isUnfenced } from '../pacemaker/fencing-properties.js';
+import { enableFencingCommand, isUnfenced } from '../pacemaker/fencing-properties.js';
 import { makePromotableCommand, vmResources } from '../pacemaker/resources.js';
 import { cib } from '../pacemaker/tools.js';
 import { fencingProblem, nonPowerFenceAgent } from '../pacemaker/power-fencing.js';
@@ -36,7 +36,11 @@ export function requireClusterNode(root: Element, env: Environment): void {
 
 /** @throws AgentError bad-parameter: the cluster cannot power off a failed node */
 export function requireFencing(root: Element): void {
-  const reason = fencingProblem(!descendants(root, 'crm_config').some(isUnfenced), nonPowerFenceAgent(root));
+  const reason = fencingProblem(
+    !descendants(root, 'crm_config').some(isUnfenced),
+    nonPowerFenceAgent(root),
+    enableFencingCommand(root),
+  );
   if (reason !== undefined)
     throw new AgentError('bad-parameter', `${reason}, or set allow_unfenced=true for a test`);
 }

@@ -24,6 +24,7 @@ import { findDefinedDomain } from '../host/libvirt.js';
 import { lacksAddress } from '../host/local-address.js';
 import { resolvePath } from '../host/mounts.js';
 import { hostProbes } from '../host/probes.js';
+import { isMachineDeprecated } from '../host/qemu.js';
 import { availableMemoryMib, kvmProblem } from '../host/resources.js';
 import { refusesLegacyVirtio } from '../host/seabios.js';
 import { measureLink } from '../host/sync-link.js';
@@ -140,6 +141,7 @@ async function inspect({ id, environment }: VmSettings, engine: EngineStatus | u
         : { emulator: qemuOf(vm), wants_kvm: vm.accel === 'auto', config: values.config },
       bridges: linuxBridgesOf(vm),
       port_problems: await missingForPorts(vm, hostProbes()),
+      deprecated_machine: (await isMachineDeprecated(qemuOf(vm), vm.machine)) ? vm.machine : undefined,
       is_unbootable: bootsFromLegacyVirtio(vm) && (await refusesLegacyVirtio(qemuOf(vm), vm.machine)),
       tpm: vm.tpm && {
         problem: await checkSwtpm().then(() => null, messageOf),

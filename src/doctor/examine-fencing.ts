@@ -28,8 +28,7 @@ export function examineFencing(evidence: DoctorEvidence): readonly Finding[] {
       about: 'fencing',
       verdict: 'bad',
       says: 'fencing is turned off: a guest cannot fail over, because the cluster cannot confirm that the failed node is down',
-      remedy:
-        'set up a fencing device for each node, then: pcs property set stonith-enabled=true (or fencing-enabled=true, if that is in use)',
+      remedy: `set up a fencing device for each node, then: ${evidence.settings.enable_command}`,
     },
   ];
 }

@@ -22,6 +22,8 @@ export interface HostVm {
   readonly reports_panic: boolean;
   /** The domain has the CPU mode `host-passthrough`. */
   readonly has_host_cpu?: boolean;
+  /** The domain's machine type, if this host's QEMU has deprecated it. */
+  readonly deprecated_machine?: string | undefined;
   /** The guest boots from a legacy virtio device, which SeaBIOS refuses on this host's QEMU. */
   readonly is_unbootable?: boolean;
   /** Defined if the guest has a TPM. `problem`: why swtpm cannot be run. `apparmor_remedy`: the command that lets it past its AppArmor profile. */
@@ -90,6 +92,7 @@ export function examineHost(host: HostEvidence): readonly Finding[] {
     ),
     ...(host.rdma ?? []).flatMap(({ id, reason }) => about(`RDMA of ${id}`, [examineRdma(reason)])),
     ...host.vms.flatMap((vm) => about(`domain of ${vm.id}`, examineDomain(vm))),
+    ...host.vms.flatMap((vm) => about(`machine type of ${vm.id}`, examineMachineType(vm))),
     ...host.vms.flatMap((vm) => about(`CPU of ${vm.id}`, examineCpu(vm))),
     ...host.vms.flatMap((vm) => about(`TPM of ${vm.id}`, examineTpm(vm))),
     ...host.vms.flatMap((vm) => about(`secrets of ${vm.id}`, examineSecrets(vm))),
@@ -242,6 +245,16 @@ function examineDomain({ config_error, file_error, is_unbootable, reports_panic 
     note(
       'the domain has no panic device and no guest agent: a panicked guest would still count as protected',
       "add <panic model='isa'/> to <devices>, and set <on_crash> (see docs/monitoring.md)",
+    ),
+  ];
+}
+
+function examineMachineType({ deprecated_machine: type }: HostVm): Result[] {
+  if (type === undefined) return [];
+  return [
+    note(
+      `this host's QEMU has deprecated the machine type ${type}: the guest cannot run on a later QEMU that removes it`,
+      'set a newer type of the same chipset in <type machine> on every node, then disable and enable the resource',
     ),
   ];
 }

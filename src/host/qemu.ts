@@ -126,6 +126,13 @@ export async function queryInstalledQemu(): Promise<InstalledQemu> {
   };
 }
 
+/** Whether QEMU plans to remove a machine type. Reads the help, because Xen's QEMU cannot run without a domain. Never throws. */
+export async function isMachineDeprecated(emulator: string, type: string): Promise<boolean> {
+  const options = { reject: false, stdin: 'ignore', timeout: limits.host_probe_ms } as const;
+  const { stdout } = await execa(emulator, ['-machine', 'help'], options);
+  return stdout.split('\n').some((line) => line.startsWith(`${type} `) && line.includes('(deprecated)'));
+}
+
 /** The version and the distribution's build. @throws AgentError missing-requirement if the emulator does not answer. */
 export async function queryVersion(emulator: string): Promise<string> {
   const numbers = v.object({ major: v.number(), minor: v.number(), micro: v.number() });

@@ -109,10 +109,7 @@ export function failuresOf({ failures, attributes }: ClusterStatus, resource: st
 function readVms(document: Element): ConfiguredVm[] {
   const clones = descendants(document, 'clone');
   const vms = descendants(document, 'resource')
-    .filter(
-      (one) =>
-        /^ocf::?kemari:vm$/.test(one.attributes.get('resource_agent') ?? '') && !isTrue(one, 'orphaned'),
-    )
+    .filter((one) => /^ocf::?kemari:vm$/.test(one.attributes.get('resource_agent') ?? '') && !isRemoved(one))
     .map((resource) => {
       const clone = clones.find((one) => descendants(one, 'resource').includes(resource));
       const target = resource.attributes.get('target_role') ?? clone?.attributes.get('target_role');
@@ -121,6 +118,11 @@ function readVms(document: Element): ConfiguredVm[] {
       return { id, clone: clone?.attributes.get('id'), disabled, managed };
     });
   return [...new Map(vms.map((vm) => [vm.id, vm])).values()];
+}
+
+/** Pacemaker 3.0.2 has deprecated the name `orphaned`. */
+function isRemoved(resource: Element): boolean {
+  return isTrue(resource, 'removed') || isTrue(resource, 'orphaned');
 }
 
 function isTrue(element: Element, name: string): boolean {

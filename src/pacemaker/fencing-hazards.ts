@@ -11,7 +11,7 @@ export function fencingHazards(
   status: Resources,
   nodes: readonly string[],
 ): Hazard[] {
-  const fault = fencingFault(settings.fencing, settings.non_power_agent);
+  const fault = fencingFault(settings.fencing, settings.non_power_agent, settings.enable_command);
   if (fault) {
     const [cause, next_step] = fault;
     return [{ reason: `${cause}: the guest cannot fail over`, next_step }];

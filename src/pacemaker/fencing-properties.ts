@@ -24,3 +24,14 @@ export function fencingPropertyValues(
 export function isUnfenced(properties: Element): boolean {
   return fencingPropertyValues(properties, 'enabled').some(isNo);
 }
+
+/** The command that turns fencing on. It avoids the deprecated name wherever the cluster knows the new one. */
+export function enableFencingCommand(cib: Element): string {
+  const isRenamed = descendants(cib, 'crm_config').some((properties) =>
+    descendants(properties, 'nvpair').some(
+      ({ attributes }) => attributes.get('name') === 'fencing-enabled' && isNo(attributes.get('value')),
+    ),
+  );
+  const name = isRenamed || !isDcOlderThan(cib, '3.0.2') ? 'fencing-enabled' : 'stonith-enabled';
+  return `pcs property set ${name}=true`;
+}

@@ -1,7 +1,7 @@
 // Reads the fencing configuration from the CIB of Pacemaker 2.1 and 3.0. Pure.
 import { descendants, type Element } from '../common/xml.js';
 import { isYes } from './cib.js';
-import { fencingPropertyValues, isUnfenced } from './fencing-properties.js';
+import { enableFencingCommand, fencingPropertyValues, isUnfenced } from './fencing-properties.js';
 import { nonPowerFenceAgent } from './power-fencing.js';
 import { time } from './quantities.js';
 import { pairsOf, primitives, type Primitive } from './resources.js';
@@ -21,6 +21,8 @@ export interface FencingDevice {
 
 export interface FencingSettings {
   readonly fencing: boolean;
+  /** The command that turns fencing on. */
+  readonly enable_command: string;
   /** The agent of a fencing device that does not power its target off. */
   readonly non_power_agent: string | undefined;
   /** The cluster relies on watchdog-only SBD. */
@@ -43,6 +45,7 @@ export function readFencingSettings(cib: Element): FencingSettings {
   const [watchdog = '0'] = properties ? fencingPropertyValues(properties, 'watchdog-timeout') : [];
   return {
     fencing: properties === undefined || !isUnfenced(properties),
+    enable_command: enableFencingCommand(cib),
     non_power_agent: nonPowerFenceAgent(cib),
     // A negative value makes Pacemaker calculate the timeout.
     diskless: isYes(values.get('have-watchdog')) && (watchdog.startsWith('-') || timeOf(watchdog) > 0),

@@ -33,15 +33,19 @@ function levelsOf(cib: Element, node: string): readonly (readonly string[])[] {
     .map(({ attributes }) => (attributes.get('devices') ?? '').split(',').map((id) => id.trim()));
 }
 
-/** Returns the cause and the remedy if fencing cannot guarantee that a node is off. Pure. */
+/**
+ * Returns the cause and the remedy if fencing cannot guarantee that a node is off. Pure.
+ * @param enable the command that turns fencing on, if the caller knows the cluster's version
+ */
 export function fencingFault(
   fencing: boolean,
   nonPowerAgent: string | undefined,
+  enable?: string,
 ): readonly [cause: string, remedy: string] | undefined {
   if (!fencing)
     return [
       'fencing is turned off in this cluster',
-      'run pcs property set stonith-enabled=true (or fencing-enabled=true, if that is in use)',
+      enable === undefined ? 'turn it on with the command that kemari doctor gives' : `run ${enable}`,
     ];
   if (nonPowerAgent === undefined) return undefined;
   return [
@@ -51,6 +55,6 @@ export function fencingFault(
 }
 
 /** {@link fencingFault} as one message. */
-export function fencingProblem(fencing: boolean, nonPowerAgent: string | undefined): string | undefined {
-  return fencingFault(fencing, nonPowerAgent)?.join(': ');
+export function fencingProblem(...evidence: Parameters<typeof fencingFault>): string | undefined {
+  return fencingFault(...evidence)?.join(': ');
 }
