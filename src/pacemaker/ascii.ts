@@ -23,3 +23,8 @@ export function fromAscii(text: string): string {
     found.length === 2 ? found : String.fromCharCode(Number.parseInt(found.slice(2), 16)),
   );
 }
+
+/** The cibadmin of Pacemaker 3 rejects other arguments too. XML has its own escapes. */
+export function toAsciiXml(xml: string): string {
+  return xml.replace(/\P{ASCII}/gu, (character) => `&#${character.codePointAt(0) ?? 0};`);
+}

@@ -2,7 +2,7 @@ import { execa } from 'execa';
 import { AgentError, quote } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { descendants, type Element } from '../common/xml.js';
-import { fromAscii, toAscii } from './ascii.js';
+import { fromAscii, toAscii, toAsciiXml } from './ascii.js';
 import { parseCib } from './cib.js';
 import { readClusterStatus, withWholeReasons, type ClusterStatus } from './cluster-status.js';
 import { lastFencings, type FencingRecord } from './fencing-history.js';
@@ -33,7 +33,8 @@ export async function tool(
   timeout: number = limits.cluster_tool_ms,
   cancelSignal?: AbortSignal,
 ): Promise<string> {
-  const result = await execa(name, args, {
+  const ascii = args.map((arg, at) => (args[at - 1] === '--xml-text' ? toAsciiXml(arg) : arg));
+  const result = await execa(name, ascii, {
     reject: false,
     stdin: 'ignore',
     // If this variable is set, attrd_updater queries only the local node.
