@@ -183,6 +183,7 @@ test('only the listed modules spawn processes', async () => {
     'host/convert-tpm.ts',
     'host/disk-facts.ts',
     'host/images.ts',
+    'host/look-up.ts',
     'host/mounts.ts',
     'host/piped-tool.ts',
     'host/qemu.ts',
