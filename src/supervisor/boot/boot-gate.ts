@@ -11,6 +11,7 @@ import { NeedChecker } from '../../config/check-need.js';
 import { promotionNeeds } from '../../config/promotion-needs.js';
 import { withEngine } from '../../engine/client.js';
 import type { EngineStatus } from '../../engine/messages.js';
+import { mountContaining } from '../../host/mounts.js';
 import { describeConflict } from '../../ownership/find-owner.js';
 import type { NodeStates } from '../../state/attribute.js';
 import { readSpec } from '../../state/launch.js';
@@ -19,6 +20,9 @@ import type { Advice } from './attributes.js';
 import { DiskClaimant } from './disk-claimant.js';
 import { leaveFailure, nextFailure, takeFailure, type FailedBoot } from './failed-boot.js';
 import { hasForeignReplica } from './foreign-replica.js';
+
+const STALE_LOCK_REMEDY =
+  'if the lock belongs to a failed host, start that host, or restart the NFS server (systemctl restart nfs-server); otherwise stop the program that has it';
 
 /** Returns why the cluster state forbids a cold boot on this node. */
 type ClusterCheck = () => Promise<string | undefined>;
@@ -116,12 +120,11 @@ export class BootGate {
     if (this.#purpose !== 'boot') return undefined;
     // The start has just checked the needs, and the promote checks the cluster.
     const reason =
-      (failure && ((await whyForbidden?.()) ?? (await this.#unmetNeed()))) ??
-      (await this.#unbreakableLock()) ??
-      (await this.#lockedDisk());
-    if (reason !== undefined) {
+      (failure && ((await whyForbidden?.()) ?? (await this.#unmetNeed()))) ?? (await this.#unbreakableLock());
+    const obstacle = reason === undefined ? await this.#lockedDisk() : this.#adviseWait(reason);
+    if (obstacle) {
       this.retrySoon();
-      return this.#adviseWait(reason);
+      return obstacle;
     }
     if (!failure) return undefined;
     return monotonic() >= failure.retry_at ? undefined : this.#adviseRetry(failure.reason);
@@ -135,11 +138,19 @@ export class BootGate {
     return undefined;
   }
 
-  async #lockedDisk(): Promise<string | undefined> {
+  async #lockedDisk(): Promise<Advice | undefined> {
     const { paths } = this.#parts;
     const { disks } = (await readSpec(paths)).machine;
-    if (!disks.some(({ source }) => source.kind === 'local')) return undefined;
-    return await withEngine(paths.engine_socket, (engine) => engine.findLockedDisk());
+    const files = disks.flatMap(({ source }) => (source.kind === 'local' ? source.path : []));
+    if (files.length === 0) return undefined;
+    const reason = await withEngine(paths.engine_socket, (engine) => engine.findLockedDisk());
+    if (reason === undefined) return undefined;
+    const mounts = await Promise.all(files.map((file) => mountContaining(file).catch(() => undefined)));
+    // Version 4 has the type nfs4. Version 3 has no leases, so a lock outlasts its dead holder.
+    return this.#adviseWait(
+      reason,
+      mounts.some((mount) => mount?.fstype === 'nfs') ? STALE_LOCK_REMEDY : undefined,
+    );
   }
 
   async #unmetNeed(): Promise<string | undefined> {
@@ -152,11 +163,11 @@ export class BootGate {
     return undefined;
   }
 
-  #adviseWait(reason: string): Advice {
+  #adviseWait(reason: string, remedy = 'fix the cause'): Advice {
     const { node } = this.#parts.launch;
     return {
       reason: `${node} cannot boot the guest: ${reason}`,
-      next_step: 'fix the cause; the guest then boots automatically',
+      next_step: `${remedy}; the guest then boots automatically`,
     };
   }
 

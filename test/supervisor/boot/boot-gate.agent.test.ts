@@ -98,3 +98,15 @@ test.for([
     await host.awaitScore('5');
   },
 );
+
+test('for a locked image on NFS version 3, the advice does not wait for an expiry', async () => {
+  const locked = { code: 'disk-unavailable', message: 'the disk is in use on another host' };
+  const host = await Host.create({ refuse: { 'check-disk-locks': locked } });
+  const mounts = JSON.stringify({ filesystems: [{ target: host.folder, fstype: 'nfs' }] });
+  await writeFile(`${host.folder}/bin/findmnt`, `#!/bin/sh\necho '${mounts}'\n`, { mode: 0o755 });
+  await writeDisk(host, 'a.img');
+  await host.run('start', { OCF_RESKEY_disk_mode: 'shared' });
+  await awaitAdvice(host, 'restart the NFS server');
+  await host.setEngineScript({});
+  await host.awaitScore('5');
+});
