@@ -5,7 +5,7 @@ import { printable } from '../common/printable.js';
 import { writeAll } from '../common/write-all.js';
 import type { Element } from '../common/xml.js';
 import { examineClocks, type ClockEvidence } from '../doctor/examine-clocks.js';
-import { examineFirewall } from '../doctor/examine-firewall.js';
+import { examineBlocks, examineFirewall, examineSyncPort } from '../doctor/examine-firewall.js';
 import { examineHost, type HostEvidence } from '../doctor/examine-host.js';
 import { examineLibvirtGuests } from '../doctor/examine-libvirt-guests.js';
 import { examineLogs } from '../doctor/examine-logs.js';
@@ -34,6 +34,7 @@ import { examineGap } from '../tune/describe.js';
 import { examineTuning } from '../tune/examine-tuning.js';
 import { examineDuplicates } from './examine-duplicates.js';
 import { collectHostEvidence, syncAddressesOf } from './host-evidence.js';
+import { testSyncPorts } from './port-evidence.js';
 import { collectSelftestEvidence } from './selftest-evidence.js';
 import { collectGapEvidence } from './tune-evidence.js';
 import { collectXenEvidence } from './xen-evidence.js';
@@ -60,12 +61,18 @@ export async function doctor({ json }: { readonly json: boolean }, env: Environm
     host.node,
     host.vms.flatMap((vm) => vm.xen ?? []),
   );
+  const ports = await Promise.all(cluster.settings.vms.map(({ id }) => testSyncPorts(id, host.node)));
   const findings = [
     ...examine(cluster),
     ...examineClocks(clocks),
     ...throttle,
     ...gap,
     ...examineHost(host),
+    ...ports.flat().map((one) => examineSyncPort(host.node, one)),
+    ...examineBlocks(
+      host.node,
+      host.vms.flatMap((vm) => vm.firewall_blocks ?? []),
+    ),
     ...(await examineDuplicates(configuration)),
     ...(await collectSelftestEvidence(host, env)).map((one) => examineSelftest(host.node, one)),
     ...examineXen(xen),

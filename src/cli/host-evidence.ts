@@ -19,6 +19,7 @@ import type { VmSettings } from '../doctor/settings.js';
 import { bootsFromLegacyVirtio } from '../domain/devices/bios-boot.js';
 import type { EngineStatus } from '../engine/messages.js';
 import { swtpmProfileRemedy } from '../host/apparmor.js';
+import { findFirewallBlocks } from '../host/forwarding/probe.js';
 import { listBridges } from '../host/links.js';
 import { findDefinedDomain } from '../host/libvirt.js';
 import { lacksAddress } from '../host/local-address.js';
@@ -140,6 +141,7 @@ async function inspect({ id, environment }: VmSettings, engine: EngineStatus | u
         ? undefined
         : { emulator: qemuOf(vm), wants_kvm: vm.accel === 'auto', config: values.config },
       bridges: linuxBridgesOf(vm),
+      firewall_blocks: (await findFirewallBlocks(vm.interfaces, ['ip', 'ip6'])).flatMap((one) => one ?? []),
       port_problems: await missingForPorts(vm, hostProbes()),
       deprecated_machine: (await isMachineDeprecated(qemuOf(vm), vm.machine)) ? vm.machine : undefined,
       is_unbootable: bootsFromLegacyVirtio(vm) && (await refusesLegacyVirtio(qemuOf(vm), vm.machine)),

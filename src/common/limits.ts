@@ -233,6 +233,10 @@ export const limits = {
   network_fast_for_ms: 10_000,
   network_poll_ms: 3_000,
   network_isolated_poll_ms: 15_000,
+  /** Interval for checking that the host's firewall lets the guest's frames pass. */
+  firewall_check_ms: 15_000,
+  /** Doctor's connection to a sync port. It outlasts two lost SYN segments. */
+  port_test_ms: 4_000,
   /** Interval for checking that the replica's QEMU responds, and that the host has what a promotion needs. */
   replica_check_ms: 15_000,
   /** Time from a promotion to the primary's first such check, which would take CPU time from other promotions. */

@@ -1,5 +1,6 @@
 // Checks the host on which doctor runs. A setting that only costs speed is a note, which does not change the exit code.
 import { shellWord } from '../common/shell-word.js';
+import type { FirewallBlock } from '../host/forwarding/probe.js';
 import type { DefinedDomain } from '../host/libvirt.js';
 import type { LinkMeasurement } from '../host/sync-link.js';
 import type { XenVm } from './examine-xen.js';
@@ -19,6 +20,8 @@ export interface HostVm {
   readonly bridges: readonly string[];
   /** What the VM's interfaces lack here, apart from Linux bridges. Each message ends with its remedy. */
   readonly port_problems?: readonly string[];
+  /** The firewall chains that drop the frames of its interfaces. */
+  readonly firewall_blocks?: readonly FirewallBlock[];
   readonly reports_panic: boolean;
   /** The domain has the CPU mode `host-passthrough`. */
   readonly has_host_cpu?: boolean;

@@ -107,7 +107,7 @@ function assessPrimary(
         `kemari status ${resource} --wait`,
       );
     case 'unprotected': {
-      const checkLink = `check the sync link and the other node with kemari doctor; ${node} retries automatically (see docs/reference/messages.md)`;
+      const checkLink = `check the sync link, and that the other node's firewall admits the sync port (kemari doctor on ${node} tests both); ${node} retries automatically (see docs/reference/messages.md)`;
       // A guest on a failover journal gets no replica in any case.
       const missing = loss?.cause?.code === 'failover-journal' ? undefined : missingSecondary(evidence, node);
       const obstacle: Obstacle = missing ?? [reason, remedy ?? checkLink];

@@ -12,6 +12,7 @@ import { LocalEngine, type EarlierEngine } from './local-engine.js';
 import { SerialQueue } from '../../common/serial-queue.js';
 import { FailureCleanup } from './failure-cleanup.js';
 import { ReplicaWatch } from '../health/replica-watch.js';
+import { FirewallWatch } from '../network/firewall-watch.js';
 import { NetworkWatch } from '../network/network-watch.js';
 import { JournalKeeper } from '../journal/journal-keeper.js';
 import { EarlyResume } from './early-resume.js';
@@ -45,7 +46,7 @@ export class ResourceState {
     const readMachine = async () => (await readSpec(paths)).machine;
     this.health = new GuestHealth(log);
     this.bootWatch = new BootWatch(parts);
-    this.network = new NetworkWatch(parts);
+    this.network = new NetworkWatch(parts, new FirewallWatch(parts.paths));
     this.replica = new ReplicaWatch({ readMachine, onChange: () => store.emit('stale'), log });
     this.earlyResume = new EarlyResume(stateStore, log);
     this.journal = new JournalKeeper(parts);

@@ -20,11 +20,13 @@ import {
   type Link,
   type PeerLinks,
 } from './decide-network.js';
+import type { FirewallWatch } from './firewall-watch.js';
 import { LinkHistory } from './link-history.js';
 import type { ReadingParts, SupervisorParts } from '../cluster/parts.js';
 
 type Engine = Pick<EngineStatus, 'state' | 'ports' | 'peer'>;
 type Parts = ReadingParts & Pick<SupervisorParts, 'store' | 'log'>;
+type Firewall = Pick<FirewallWatch, 'apply'>;
 type Request = Exclude<NetworkStance, 'refuse'>;
 
 /**
@@ -33,6 +35,7 @@ type Request = Exclude<NetworkStance, 'refuse'>;
  */
 export class NetworkWatch {
   readonly #parts: Parts;
+  readonly #firewall: Firewall;
   readonly #histories: LinkHistory[] = [];
   #links: readonly Link[] = [];
   #peer: PeerLinks;
@@ -43,8 +46,9 @@ export class NetworkWatch {
   #graceTimer: NodeJS.Timeout | undefined;
   #isGraceOver = false;
 
-  constructor(parts: Parts) {
+  constructor(parts: Parts, firewall: Firewall) {
     this.#parts = parts;
+    this.#firewall = firewall;
   }
 
   /** The value of the network attribute. Undefined while the engine reports no ports. */
@@ -69,7 +73,8 @@ export class NetworkWatch {
    * @param isPromoted Pacemaker has promoted this instance
    */
   see(session: Pick<EngineSession, 'announce'>, engine: Engine, isPromoted: boolean): void {
-    const { ports = [], state, peer } = engine;
+    const { state, peer } = engine;
+    const ports = this.#firewall.apply(engine.ports ?? []);
     this.#links = ports.map((port, at) => (this.#histories[at] ??= new LinkHistory()).see(port));
     const changes = ports.reduce((sum, port) => sum + port.changes, 0);
     // A new bridge, or a switch whose port was down, has forgotten the guest's address.

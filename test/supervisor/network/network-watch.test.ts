@@ -64,12 +64,15 @@ beforeEach(() => {
   [store, queried_at] = [new Store(), -Infinity];
   store.update({ phase: 'running' });
   const launch = { resource: 'vm1', node: 'n1' };
-  watch = new NetworkWatch({
-    launch,
-    store,
-    cluster: new ClusterReader('vm1'),
-    log: pino({ enabled: false }),
-  });
+  watch = new NetworkWatch(
+    {
+      launch,
+      store,
+      cluster: new ClusterReader('vm1'),
+      log: pino({ enabled: false }),
+    },
+    { apply: (ports) => [...ports] },
+  );
   cluster('up', ['500', '1000']);
 });
 afterEach(() => vi.useRealTimers());

@@ -1,0 +1,18 @@
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { systemCodeOf } from '../common/error.js';
+import { limits } from '../common/limits.js';
+
+/** Opens and closes a connection. Returns why that fails, or undefined. Never throws. */
+export async function whyCannotConnect(address: string, port: number): Promise<string | undefined> {
+  const socket = connect(port, address);
+  try {
+    await once(socket, 'connect', { signal: AbortSignal.timeout(limits.port_test_ms) });
+    return undefined;
+  } catch (error) {
+    const code = systemCodeOf(error);
+    return code === undefined || code === 'ABORT_ERR' ? 'no answer' : code;
+  } finally {
+    socket.destroy();
+  }
+}

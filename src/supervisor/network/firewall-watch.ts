@@ -1,0 +1,55 @@
+import { monotonic } from '../../common/clock.js';
+import { limits } from '../../common/limits.js';
+import type { ResourcePaths } from '../../common/paths.js';
+import type { PortStatus } from '../../engine/messages.js';
+import { findFirewallBlocks, type FirewallBlock } from '../../host/forwarding/probe.js';
+import { readSpec } from '../../state/launch.js';
+
+interface Finding {
+  readonly block: FirewallBlock | undefined;
+  readonly changed_at: number;
+  readonly changes: number;
+}
+
+/** Presents a port whose frames the host's firewall drops as one without an uplink. */
+export class FirewallWatch {
+  readonly #paths: ResourcePaths;
+  /** In the order of the ports. */
+  #findings: readonly Finding[] = [];
+  #due = 0;
+
+  constructor(paths: ResourcePaths) {
+    this.#paths = paths;
+  }
+
+  /** Uses the result of the last check, and starts the next one if it is due. */
+  apply(ports: readonly PortStatus[]): PortStatus[] {
+    if (ports.length > 0 && monotonic() >= this.#due) void this.#check();
+    return ports.map((port, at) => {
+      const { block, changed_at = -Infinity, changes = 0 } = this.#findings[at] ?? {};
+      const isBlocked = block !== undefined && (port.state === 'up' || port.state === 'partial');
+      return {
+        ...port,
+        ...(isBlocked && {
+          state: 'isolated',
+          reason: `the firewall chain ${block.chain} drops the frames on ${block.bridge}; to accept them, run: ${block.remedy}`,
+        }),
+        unchanged_ms: Math.min(port.unchanged_ms, monotonic() - changed_at),
+        changes: port.changes + changes,
+      };
+    });
+  }
+
+  async #check(): Promise<void> {
+    this.#due = Infinity;
+    const spec = await readSpec(this.#paths).catch(() => undefined);
+    if (spec)
+      this.#findings = (await findFirewallBlocks(spec.machine.interfaces, ['ip'])).map((found, at) => {
+        const block = found?.is_certain ? found : undefined;
+        const last = this.#findings[at] ?? { block: undefined, changed_at: -Infinity, changes: 0 };
+        const isChanged = (block === undefined) !== (last.block === undefined);
+        return isChanged ? { block, changed_at: monotonic(), changes: last.changes + 1 } : { ...last, block };
+      });
+    this.#due = monotonic() + limits.firewall_check_ms;
+  }
+}
