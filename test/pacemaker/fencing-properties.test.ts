@@ -29,3 +29,11 @@ test.for([
 ] as const)('Pacemaker %s with %s relies on the watchdog: %s', ([version, properties, diskless]) => {
   expect(settings(version, properties).diskless).toBe(diskless);
 });
+
+test.for([
+  ['2.1.5', 'stonith-enabled=false', 'stonith-enabled'],
+  ['3.0.1', 'fencing-enabled=false', 'fencing-enabled'],
+  ['3.0.3', 'stonith-enabled=false', 'fencing-enabled'],
+] as const)('on Pacemaker %s with %s, the advice sets %s', ([version, properties, name]) => {
+  expect(settings(version, properties).enable_command).toBe(`pcs property set ${name}=true`);
+});

@@ -136,6 +136,7 @@ test.for([
   ['guest-debian', /\bdebian_(?:spec|image)\b/],
   ['guest-disk', /\bcreateWithDatabases\b/],
   ['debian-13', /'trixie'/],
+  ['debian-sid', /'sid'/],
   ['ovmf', /\/usr\/share\/OVMF/],
   ['corosync-qnetd', /\bqdevice: true\b/],
   ['nbdkit', /\bnbdkit\b/],

@@ -14,6 +14,7 @@ export type Image =
   | 'debian-13'
   | 'debian-13-clients'
   | 'debian-minimal'
+  | 'debian-sid'
   | 'host-vm'
   | 'host-vm-intel'
   | 'host-vm-systemd'
@@ -157,8 +158,9 @@ export const LONG_SUITES: readonly Suite[] = [
   },
   {
     name: 'networks',
-    description: 'Uplink faults, port repair, macvtap, Open vSwitch, filters, rate limits and offloads',
-    packages: [...CLUSTER, 'nftables', 'openvswitch-switch'],
+    description:
+      'Uplink faults, port repair, firewalls, macvtap, Open vSwitch, filters, rate limits and offloads',
+    packages: [...CLUSTER, 'nftables', 'iptables', 'openvswitch-switch'],
     images: ['guest-pc'],
     qemu: modules('networks'),
     vitest: [scenarios('networks')],
@@ -190,7 +192,9 @@ export const LONG_SUITES: readonly Suite[] = [
     name: 'nfs',
     description: "Shared disks on the kernel's NFS client and server, versions 3 and 4.2, in the host VM",
     packages: [],
+    images: ['host-vm'],
     qemu: modules('nfs'),
+    vitest: [scenarios('nfs')],
     kvm: { kernel: 'debian-13' },
   },
   {
@@ -355,7 +359,7 @@ export const LONG_SUITES: readonly Suite[] = [
   {
     name: 'admin',
     description: 'Administration under a running guest: parameters, constraints, node changes, recovery',
-    packages: [...CLUSTER, ...QUORUM_DEVICE],
+    packages: [...CLUSTER, ...QUORUM_DEVICE, 'nftables', 'qemu-utils'],
     vitest: [scenarios('admin')],
   },
   {
@@ -470,6 +474,13 @@ export const LONG_SUITES: readonly Suite[] = [
     packages: [...CLUSTER, 'debootstrap'],
     images: ['debian-13', 'guest-pc'],
     vitest: [scenarios('debian-13')],
+  },
+  {
+    name: 'debian-sid',
+    description: 'Failover, switchover and doctor on Debian sid, which has the newest Pacemaker and QEMU',
+    packages: [...CLUSTER, 'debootstrap'],
+    images: ['debian-sid'],
+    vitest: [scenarios('debian-sid')],
   },
   {
     name: 'backports',

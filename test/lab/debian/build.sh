@@ -15,7 +15,7 @@ packages=(
 	corosync corosync-qdevice corosync-qnetd pacemaker pacemaker-cli-utils pacemaker-resource-agents pcs resource-agents libxml2-utils
 	qemu-system-x86 qemu-utils seabios swtpm nftables iproute2 util-linux procps strace nodejs
 	# debootstrap does not resolve virtual packages.
-	python3-cffi-backend
+	python3-cffi-backend dbus
 )
 key=$(cat "$here"/* "$here/../../guests/debian/base.sh" | sha256sum | cut -d' ' -f1)
 [ "$(cat "$output/key" 2>/dev/null)" != "$key" ] || exit 0
