@@ -46,10 +46,10 @@ export async function spawnRepeat(paths: ResourcePaths, env: Environment, error:
   }
 }
 
-/** An invalid configuration or state stays, unless a system call has caused the error, as with a busy port or a full disk. */
+/** An invalid configuration stays, unless a system call has caused the error, as with a busy port or an unknown name. */
 function mayPass(error: unknown): boolean {
   const { code, cause } = toAgentError(error, 'engine-failed');
-  if (code === 'bad-config' || code === 'state-unusable') return cause instanceof Error && 'syscall' in cause;
+  if (code === 'bad-config') return cause instanceof Error && 'syscall' in cause;
   return code !== 'bad-parameter' && code !== 'not-permitted';
 }
 
