@@ -44,3 +44,8 @@ test('attributes, and what crm_mon shows', () => {
   ]);
   expect(status.instances.find(({ role }) => role === 'Promoted')).toMatchObject({ node: 'n1' });
 });
+
+test.for(['orphaned', 'removed'])('a deleted resource with %s=true is not a VM', (name) => {
+  const resource = `<resource id="vm1" resource_agent="ocf:kemari:vm" ${name}="true"/>`;
+  expect(readClusterStatus(parseCib(`<resources>${resource}</resources>`)).vms).toEqual([]);
+});

@@ -16,7 +16,9 @@ let guest: ProtectedGuest;
 beforeAll(async () => {
   guest = await ProtectedGuest.hosts({ sync_attributes: false });
   await everywhere(() => SILENT_SERVER);
-  await writeDomain(guest.lab, RESOURCE, domainXml());
+  await everywhere(addAllNames);
+  await guest.create({}, { migration_network_suffix: '-sync' });
+  await awaitService(guest);
 });
 useCluster(() => guest);
 
@@ -24,21 +26,13 @@ async function everywhere(line: (node: string) => string): Promise<void> {
   for (const node of guest.lab.nodes) await shell(guest, node, line(node));
 }
 
-const addName = (node: string) =>
-  `echo ${guest.lab.inventory.address(node, 'sync')} ${node}-sync >>/etc/hosts`;
+function addName(node: string, suffix: string): string {
+  return `echo ${guest.lab.inventory.address(node, 'sync')} ${node}${suffix} >>/etc/hosts`;
+}
 
-test("a first start waits for the node's own name, but not for the peer's", async () => {
-  await guest.lab.node('n1').run(createCommand(RESOURCE, { migration_network_suffix: '-sync' }));
-  await awaitReason(guest, 'n1', 'fix /etc/hosts or DNS');
-  await everywhere(addName);
-  const primary = await waitFor('the boot', () => guest.primary(), WAIT);
-  await awaitService(guest);
-  await expect
-    .poll(() => shell(guest, primary, 'kemari status || true'), { timeout: WAIT.timeout_ms })
-    .toContain(`the host name ${guest.other(primary)}-sync`);
-  await everywhere((node) => addName(guest.other(node)));
-  expect(await guest.protected()).toBe(primary);
-});
+function addAllNames(): string {
+  return guest.lab.nodes.map((node) => addName(node, '-sync')).join('; ');
+}
 
 test('a cold boot uses the last addresses while the name server is down', async () => {
   await shell(guest, 'n1', `pcs resource disable ${RESOURCE}-clone --wait`);
@@ -48,7 +42,7 @@ test('a cold boot uses the last addresses while the name server is down', async 
   expect(
     (await guest.lab.status('n1')).failures.filter(({ operation }) => operation.includes('start')),
   ).toEqual([]);
-  await everywhere(() => guest.lab.nodes.map(addName).join('; '));
+  await everywhere(addAllNames);
 });
 
 const rename = (from: string, to: string) =>
@@ -81,4 +75,21 @@ test.for([
   await awaitReason(guest, primary, reason);
   await shell(guest, secondary, remove);
   expect(await guest.protected()).toBe(primary);
+});
+
+test("a first start waits for the node's own name, but not for the peer's", async () => {
+  const second = new ProtectedGuest(guest.lab, 2);
+  await writeDomain(guest.lab, second.resource, domainXml({ number: 2 }));
+  await guest.lab.node('n1').run(createCommand(second.resource, { migration_network_suffix: '-new' }));
+  await awaitReason(second, 'n1', 'fix /etc/hosts or DNS');
+  await everywhere((node) => addName(node, '-new'));
+  const primary = await waitFor('the boot', () => second.primary(), WAIT);
+  await awaitService(second);
+  await expect
+    .poll(() => shell(guest, primary, `kemari status ${second.resource} || true`), {
+      timeout: WAIT.timeout_ms,
+    })
+    .toContain(`the host name ${guest.other(primary)}-new`);
+  await everywhere((node) => addName(guest.other(node), '-new'));
+  expect(await second.protected()).toBe(primary);
 });
