@@ -50,6 +50,8 @@ export const limits = {
   drive_change_ms: 86_400_000,
   /** Promotion time reserved for the engine while writes to state.json are retried. */
   promote_reserve_ms: 5_000,
+  /** How long the protected guest of a switchover target keeps running although Pacemaker promotes no node. */
+  unpromoted_ms: 300_000,
   /** Interval for checking that the scheduler still wants a guest that runs before its promote. */
   unpromoted_check_ms: 5_000,
   /** How long another action must be pending before a failover stops waiting for it. */

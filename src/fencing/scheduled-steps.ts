@@ -75,8 +75,17 @@ function isUnhindered(promote: GraphAction, { resource, clone }: Instance): bool
   );
 }
 
-/** Whether the scheduler takes the Promoted role from the instance, and leaves that instance running. */
-export function isOnlyDemoted(graph: TransitionGraph, instance: Omit<Instance, 'clone'>): boolean {
+/**
+ * What becomes of the guest if the scheduler takes the Promoted role from the instance, and leaves that instance running.
+ * @returns undefined if the scheduler does not do that
+ */
+export function scheduledDemotion(
+  graph: TransitionGraph,
+  instance: Omit<Instance, 'clone'>,
+): 'move' | 'pause' | undefined {
   const has = (operation: string): boolean => localAction(graph, instance, operation) !== undefined;
-  return has('demote') && !has('stop') && !has('promote');
+  if (!has('demote') || has('stop') || has('promote')) return undefined;
+  const isPromote = ({ kind, resource, operation }: GraphAction): boolean =>
+    kind === 'resource' && resource === instance.resource && operation === 'promote';
+  return graph.actions.some(isPromote) ? 'move' : 'pause';
 }

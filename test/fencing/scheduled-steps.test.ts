@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, vi } from 'vitest';
 import { parseXml } from '../../src/common/xml.js';
-import { isOnlyDemoted, scheduledSteps } from '../../src/fencing/scheduled-steps.js';
+import { scheduledDemotion, scheduledSteps } from '../../src/fencing/scheduled-steps.js';
 import { isPromotedAfter } from '../../src/pacemaker/constraints.js';
 import { pendingActions } from '../../src/pacemaker/pending-actions.js';
 import { areAttemptsUsedUp, fencingOptions } from '../../src/pacemaker/request-fencing.js';
@@ -16,6 +16,7 @@ const INSTANCE = { resource: 'vm1', clone: 'vm1-clone', node: 'n2' };
 type Edit = (xml: string) => string;
 
 const LOST = /in_ccm="false" crmd="offline"\s+join="down" expected="member"/;
+const ONLINE = 'in_ccm="true" crmd="online" join="member" expected="member"';
 const fenced: Edit = (xml) =>
   xml.replace(
     /<node_state id="1".*?<\/node_state>/s,
@@ -25,9 +26,7 @@ const rejoined: Edit = (xml) =>
   fenced(xml).replace('in_ccm="false" crmd="offline"', 'in_ccm="true" crmd="online"');
 /** The guest has died on n1, which has removed its score. */
 const crashed: Edit = (xml) =>
-  xml
-    .replace(LOST, 'in_ccm="true" crmd="online" join="member" expected="member"')
-    .replace(/<nvpair id="status-1-master-vm1"[^>]*>/, '');
+  xml.replace(LOST, ONLINE).replace(/<nvpair id="status-1-master-vm1"[^>]*>/, '');
 const constrained =
   (constraint: string): Edit =>
   (xml) =>
@@ -111,21 +110,22 @@ test.for<[Cluster['properties'], string]>([
   expect(options.join(' ')).toBe(`${expected} --tag=kemari`);
 });
 
-test.for<[string, Cluster, Edit[], boolean]>([
-  ['no change', {}, [], false],
-  ['a ban of the Promoted role', {}, [ban('role="Promoted"')], true],
-  ['the target role Unpromoted', { clone: { 'target-role': 'Unpromoted' } }, [], true],
-  [
-    'a ban in maintenance mode',
-    { properties: { 'maintenance-mode': 'true' } },
-    [ban('role="Promoted"')],
-    false,
-  ],
-  ['no quorum and the policy freeze', FREEZE, [withoutQuorum], false],
-  ['a disabled VM, which Pacemaker stops itself', { clone: { 'target-role': 'Stopped' } }, [], false],
+test.for<[string, Cluster, Edit[], string?]>([
+  ['no change', {}, []],
+  ['a ban of the Promoted role', {}, [ban('role="Promoted"')], 'pause'],
+  ['the target role Unpromoted', { clone: { 'target-role': 'Unpromoted' } }, [], 'pause'],
+  ['a ban in maintenance mode', { properties: { 'maintenance-mode': 'true' } }, [ban('role="Promoted"')]],
+  ['no quorum and the policy freeze', FREEZE, [withoutQuorum]],
+  ['a disabled VM, which Pacemaker stops itself', { clone: { 'target-role': 'Stopped' } }, []],
 ])('the demotion of a resumed guest with %s', async ([, cluster, edits, expected]) => {
   const graph = await nextTransition(await useCib(cluster, fenced, ...edits), 'vm1_promote_0@n2');
-  expect(isOnlyDemoted(graph, INSTANCE)).toBe(expected);
+  expect(scheduledDemotion(graph, INSTANCE)).toBe(expected);
+});
+
+test('a resumed guest moves if the scheduler promotes another node', async () => {
+  const alive: Edit = (xml) => xml.replace(LOST, ONLINE).replace('operation="promote"', 'operation="demote"');
+  const graph = await nextTransition(await useCib({}, alive, ban('role="Promoted"')), 'vm1_promote_0@n2');
+  expect(scheduledDemotion(graph, INSTANCE)).toBe('move');
 });
 
 test('only the actions on members count as pending', async () => {

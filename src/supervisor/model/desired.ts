@@ -72,12 +72,14 @@ function silentLink(model: Model): string | null {
 }
 
 function desiredScore(
-  { is_score_dropped, host_warning, blocked_at, boot_wait, top_score_need = 'none' }: Model,
+  { phase, is_score_dropped, host_warning, blocked_at, boot_wait, top_score_need = 'none' }: Model,
   seen: Observation,
   score: string | null,
   mayWrite: boolean,
 ): string | null | undefined {
   if (is_score_dropped) return null;
+  // The constraint would outweigh a missing score, and Pacemaker would restart this instance before it fails over.
+  if (phase === 'lost' && top_score_need === 'urgent') return BANNED;
   const state = seen.engine?.state;
   const is_blocked = blocked_at !== undefined || (state === 'empty' && boot_wait !== undefined);
   const liftsBan = state === 'in-sync' ? offeredScore(score) === null : score === BANNED && runsGuest(state);

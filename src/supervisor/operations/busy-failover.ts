@@ -68,18 +68,19 @@ export class BusyFailover {
       if (waits_for !== undefined) await this.#overtake(waits_for, pending);
     } catch (error) {
       if (!(error instanceof AgentError)) throw error;
-      this.#logOnce(`the failover waits for Pacemaker: ${error.message}`);
+      this.#logOnce(`failed to fail over while Pacemaker is busy: ${error.message}`);
     }
   }
 
   /**
-   * The fencing of the primary holds an armed replica up too, if its transition is aborted or runs one action at a time. A new
-   * DC knows of no earlier action, so that fencing may be the only one that shows.
+   * A fencing holds an armed replica up too, if its transition is aborted or runs one action at a time. A new DC knows
+   * of no earlier action, so the fencing of the primary may be the only one that shows.
    */
   async #pendingFencings(): Promise<string[]> {
-    const { own } = this.#witness.tickets;
-    if (own?.stage !== 'armed' || this.#state.local.seen?.state !== 'in-sync') return [];
-    return isPending(await fencingHistory(), own.peer) ? [`the fencing of ${own.peer}`] : [];
+    if (this.#witness.tickets.own?.stage !== 'armed' || this.#state.local.seen?.state !== 'in-sync')
+      return [];
+    const records = [...lastFencings(await fencingHistory())];
+    return records.flatMap(([node, { status }]) => (status === 'pending' ? [`the fencing of ${node}`] : []));
   }
 
   async #overtake(waits_for: string, pending: readonly PendingAction[]): Promise<void> {

@@ -4,9 +4,10 @@ import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { forgetDegraded } from '../../pacemaker/workarounds/degraded-monitors.js';
-import { isOnlyDemoted } from '../../fencing/scheduled-steps.js';
+import { scheduledDemotion } from '../../fencing/scheduled-steps.js';
 import { clusterView } from '../../pacemaker/dc-query.js';
 import { pendingActions } from '../../pacemaker/pending-actions.js';
+import { controllerState, IDLE } from '../../pacemaker/report-failure.js';
 import { nextTransition } from '../../pacemaker/transition-graph.js';
 import { parseNodeState } from '../../state/attribute.js';
 import { chooseSwapGeneration } from './swap-generation.js';
@@ -19,8 +20,11 @@ import { diskFailoverTarget } from '../health/hanging-disks.js';
 import type { ResourceState } from '../instance/resource-state.js';
 import type { SupervisorParts } from '../cluster/parts.js';
 
+/** `is_final`: no node will be promoted. A replica would only let the nodes pass the guest back and forth. */
+type DemotePlan = ShutdownPlan & { readonly is_final?: boolean };
+
 /** `leave` ends the operation for the fencing steps, which then use the main queue again. */
-type Demotion = ShutdownPlan & { readonly leave: () => void };
+type Demotion = DemotePlan & { readonly leave: () => void };
 
 /** Runs the demote operation. It occupies the queue and may wait for fencing steps, which run concurrently. */
 export class Demoter {
@@ -40,7 +44,7 @@ export class Demoter {
     this.#endedGeneration = generation;
   }
 
-  demote(until: ShutdownPlan): Promise<void> {
+  demote(until: DemotePlan): Promise<void> {
     const { store } = this.#parts;
     const [leave, end] = [store.begin('demote'), store.begin('end-demote')];
     store.watchFencing();
@@ -66,19 +70,23 @@ export class Demoter {
    * would do after that promote, for example about a ban of the Promoted role.
    */
   async demoteIfUnwanted(): Promise<void> {
-    const { launch, paths, store, log } = this.#parts;
+    const [{ launch, paths, store, log }, { earlyResume, local }] = [this.#parts, this.#state];
     const { resource, node } = launch;
     // The administrator can still take a change back while Pacemaker is busy.
-    if ((await pendingActions()).some((one) => one.resource !== resource)) return;
+    const hasOtherAction = (await pendingActions()).some((one) => one.resource !== resource);
+    if (hasOtherAction && (await controllerState()) !== IDLE) return;
     // A restarted Pacemaker lacks the score until its probe.
-    if ((await clusterView(resource, node, limits.cluster_tool_ms)).nodes.get(node)?.role !== 'unpromoted')
-      return;
+    const { nodes } = await clusterView(resource, node, limits.cluster_tool_ms);
+    if (nodes.get(node)?.role !== 'unpromoted') return;
     const graph = await nextTransition(paths.run_dir, `${resource}_promote_0@${node}`);
-    const isUndisturbed = this.#state.earlyResume.isPending && store.model.operations.length === 0;
-    if (!isUndisturbed || !isOnlyDemoted(graph, launch)) return;
-    log.warn('the scheduler does not promote this node; demoting the guest');
+    const [outcome, { since }] = [scheduledDemotion(graph, launch), earlyResume];
+    if (outcome === undefined || since === undefined || store.model.operations.length > 0) return;
+    const isInGrace = local.seen?.state === 'protected' && monotonic() - since < limits.unpromoted_ms;
+    if (outcome === 'pause' && isInGrace) return;
+    log.warn({ outcome }, 'the scheduler does not promote this node; demoting the guest');
     const end = monotonic() + limits.omitted_demote_ms;
-    await this.demote({ mode: 'acpi', shutdown: end - limits.end_guest_reserve_ms, end });
+    const shutdown = end - limits.end_guest_reserve_ms;
+    await this.demote({ mode: 'acpi', shutdown, end, is_final: outcome === 'pause' });
   }
 
   async #demote(until: Demotion): Promise<void> {
@@ -174,6 +182,7 @@ export class Demoter {
       return;
     }
     if (engine.state === 'ended') return;
+    if (until.is_final) return this.#handOver(session, until, undefined, false);
     // Pacemaker schedules its next action by the score. Remove it while the guest still runs, to keep the downtime
     // short.
     let swapGeneration: number | undefined;

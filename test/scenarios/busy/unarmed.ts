@@ -10,6 +10,8 @@ import { continuesOn, convergesOn, fencings, withDcOn, type Pair } from './steps
 
 /** Outlasts the interval of the secondary's monitor. */
 const MONITOR_MS = 11_000;
+/** The supervisors notice a new constraint within this time. */
+const SETTINGS_CHECK_MS = 7000;
 const WAIT = { timeout_ms: 60_000, interval_ms: 500 };
 
 export function unarmedScenarios(debian?: string): void {
@@ -69,6 +71,21 @@ export function unarmedScenarios(debian?: string): void {
       await convergesOn(guest, pair[otherSide(side)]);
     },
   );
+
+  test('the replica resumes although a constraint prefers the node whose QEMU has crashed', async () => {
+    const { primary, secondary } = await withDcOn(guest, 'secondary');
+    const traffic = await startTraffic(guest);
+    await run(primary, `crm_resource --resource ${RESOURCE}-clone --move --promoted --node ${secondary}`);
+    await guest.promotedOn(secondary);
+    await guest.protected();
+    await sleep(SETTINGS_CHECK_MS);
+    await duringSlowAction(guest.lab, async () => {
+      await guest.killQemu(secondary);
+      await continuesOn(guest, primary, traffic);
+      await run(primary, `crm_resource --resource ${RESOURCE}-clone --clear`);
+    });
+    await convergesOn(guest, primary);
+  });
 
   test('the guest continues when the sync link fails', async () => {
     const traffic = await startTraffic(guest);
@@ -149,7 +166,7 @@ export function unarmedScenarios(debian?: string): void {
     await run('n1', `pcs resource update ${RESOURCE} failover_while_busy=`);
   });
 
-  test('a ban of the Promoted role demotes a resumed guest, and a disable shuts it down', async () => {
+  test('a ban of the Promoted role pauses a resumed guest, and a disable shuts it down', async () => {
     const resume = (command: (node: string) => string) =>
       whileBusy('secondary', async ({ primary, secondary }) => {
         await guest.killQemu(primary);
@@ -158,8 +175,7 @@ export function unarmedScenarios(debian?: string): void {
       });
     const boots = await guest.coldBoots();
     const banned = await resume((node) => `pcs resource ban ${RESOURCE}-clone ${node} --promoted`);
-    // The guest moves if the old primary gets a replica in time. Otherwise it waits until the ban ends.
-    await guest.state(banned.secondary, ['in-sync', 'parked'], WAIT.timeout_ms);
+    await guest.state(banned.secondary, ['parked'], WAIT.timeout_ms);
     await run('n1', `pcs resource clear ${RESOURCE}-clone`);
     await guest.protected();
     expect(await guest.coldBoots()).toBe(boots);

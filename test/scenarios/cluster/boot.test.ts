@@ -66,7 +66,7 @@ test('only one of two concurrent promotions boots a new guest', async () => {
   await runCommand(one, ['pcs', 'resource', 'meta', CLONE, 'target-role=Unpromoted']);
   for (const node of lab.nodes) await guest.state(node, ['empty']);
   await lab.settled(WAIT.timeout_ms);
-  // Otherwise, Pacemaker stops an instance as soon as a monitor finds it promoted.
+  // Pacemaker must not act during the manual promotions.
   await runCommand(one, ['pcs', 'resource', 'meta', CLONE, 'is-managed=false']);
   const boots = await Promise.all(
     lab.nodes.map((node) => lab.exec(node, ['crm_resource', '--force-promote', '--resource', RESOURCE])),

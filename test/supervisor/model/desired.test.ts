@@ -35,6 +35,11 @@ test.for<[string, Model, string | null | undefined, string?]>([
   ['an only copy under a constraint', model('solo', { top_score_need: 'precaution' }), '1000000'],
   ['a switchover', model('protected', { is_score_dropped: true }), null],
   ['a lost engine', model(undefined, { phase: 'lost', ...HOLD }), null],
+  [
+    'a lost engine under a constraint',
+    model(undefined, { phase: 'lost', top_score_need: 'urgent' }),
+    '-INFINITY',
+  ],
   ['a stop', model('protected', { phase: 'stopping' }), null],
   ['a hold', model('solo', { ...HOLD, top_score_need: 'precaution' }), undefined],
   ['an observation from a hold', model('solo', {}, { is_cib_held: true }), undefined],
