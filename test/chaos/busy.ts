@@ -18,7 +18,9 @@ export function whileBusy<Kind extends Fault<never>>(fault: Kind): Kind {
     // A lasting fault is judged after a few seconds, when its move may still be waiting.
     ...(fault.lasts && fault.then === 'moves' && { then: 'either' }),
     async begin(context: FaultContext) {
-      const end = await beginSlowAction(context.guest.lab);
+      // An action on the failed node would end with that node.
+      const side = fault.name.includes('primary') ? 'secondary' : 'primary';
+      const end = await beginSlowAction(context.guest.lab, context[side]);
       void sleep(SLOW_ACTION_MS).then(end);
       return await fault.begin(context as never);
     },

@@ -178,7 +178,9 @@ export async function checkAfterStep(
   const begin = async (context: FaultContext) => {
     const primary = await waitUntilPassing(guest);
     const test = () => testPromise(context, primary, power_cuts, victim);
-    gap_ms = await (is_busy && power_cuts ? duringSlowAction(guest.lab, test) : test());
+    gap_ms = await (is_busy && power_cuts
+      ? duringSlowAction(guest.lab, context[otherSide(victim)], test)
+      : test());
     if (!power_cuts) return;
     // One waiting command takes less CPU time from the booting node than polling does.
     await guest.lab

@@ -3,7 +3,7 @@ import { rm, writeFile } from 'node:fs/promises';
 import type { Lab } from './lab.js';
 import { waitFor } from './wait-for.js';
 
-export const SLOW = 'slow';
+const SLOW = 'slow';
 /** The start of the resource waits while this file exists on the shared storage. */
 const HOLD = '/srv/slow.hold';
 /** Exists on a node whose start waits. */
@@ -19,18 +19,20 @@ meta-data) echo '<resource-agent name="slow"><version>1.1</version><parameters/>
 esac
 `;
 
-/** A new value of the parameter restarts the instances. */
-const cloneXml = (round: number): string => `<resources><clone id="${SLOW}-clone">
+/** A new value of the parameter restarts the resource. */
+const configuration = (node: string, round: number): string => `<configuration><resources>
   <primitive id="${SLOW}" class="ocf" provider="lab" type="slow">
     <instance_attributes id="${SLOW}-parameters"><nvpair id="${SLOW}-round" name="round" value="${round}"/></instance_attributes>
     <operations><op id="${SLOW}-start" name="start" interval="0" timeout="600s"/></operations>
-  </primitive></clone></resources>`;
+  </primitive></resources>
+  <constraints><rsc_location id="${SLOW}-node" rsc="${SLOW}" node="${node}" score="INFINITY"/></constraints>
+</configuration>`;
 
 /**
- * Starts a resource on every node that can run it, and returns when one of these starts is running.
- * @returns the function that lets the starts end
+ * Starts a resource on `preferred`, or on another node if that one cannot run it. Returns while the start is running.
+ * @returns the function that lets the start end
  */
-export async function beginSlowAction(lab: Lab): Promise<() => Promise<void>> {
+export async function beginSlowAction(lab: Lab, preferred: string): Promise<() => Promise<void>> {
   const hold = lab.onDisk('n1', HOLD);
   const install = [
     'sh',
@@ -40,19 +42,29 @@ export async function beginSlowAction(lab: Lab): Promise<() => Promise<void>> {
   ];
   await Promise.all(lab.machines.map((node) => lab.node(node).run(install, { input: AGENT })));
   await writeFile(hold, '');
-  const update = ['cibadmin', '--modify', '--allow-create', '--scope', 'resources', '--xml-text'];
+  const update = [
+    'cibadmin',
+    '--modify',
+    '--allow-create',
+    '--xml-text',
+    configuration(preferred, Date.now()),
+  ];
   const succeedsOnAnyNode = async (command: readonly string[]) => {
     for (const node of lab.nodes) if ((await lab.exec(node, command)).exit_code === 0) return true;
     return false;
   };
   const wait = { timeout_ms: 60_000, interval_ms: 200 };
-  await waitFor('the slow resource', () => succeedsOnAnyNode([...update, cloneXml(Date.now())]), wait);
+  await waitFor('the slow resource', () => succeedsOnAnyNode(update), wait);
   await waitFor('the slow start', () => succeedsOnAnyNode(['test', '-e', WAITING]), wait);
   return () => rm(hold, { force: true });
 }
 
-/** Runs `work` while Pacemaker waits for a slow action. */
-export async function duringSlowAction<Result>(lab: Lab, work: () => Promise<Result>): Promise<Result> {
-  const end = await beginSlowAction(lab);
+/** Runs `work` while Pacemaker waits for a slow action on `node`. */
+export async function duringSlowAction<Result>(
+  lab: Lab,
+  node: string,
+  work: () => Promise<Result>,
+): Promise<Result> {
+  const end = await beginSlowAction(lab, node);
   return await work().finally(end);
 }

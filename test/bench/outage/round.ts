@@ -29,7 +29,7 @@ export async function cutPower(cluster: OutageCluster, victim: string, is_busy =
   const { dc, instances } = await lab.status(victim);
   const primaries = instances.filter(({ node, role }) => node === victim && role === 'Promoted').length;
 
-  const endSlowAction = is_busy ? await beginSlowAction(lab) : undefined;
+  const endSlowAction = is_busy ? await beginSlowAction(lab, survivors[0] ?? '') : undefined;
   const cut_ms = Date.now();
   await lab.power.crash(victim);
   // Until the fencing has ended, the benchmark starts no process that would compete with the failover.

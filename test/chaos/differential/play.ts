@@ -38,7 +38,9 @@ export async function play(
     roleOfOnlyCopy(site, scenario),
   ];
 
-  const endSlowAction = scenario.is_busy ? await beginSlowAction(lab) : undefined;
+  const isSecondaryHit = 'machine' in scenario.fault && scenario.fault.machine === 'secondary';
+  const busyNode = isSecondaryHit ? cast.primary : cast.secondary;
+  const endSlowAction = scenario.is_busy ? await beginSlowAction(lab, busyNode) : undefined;
   const began_ms = Date.now();
   const endFault = await beginFault(site, cast, scenario.fault);
   await hold(cast, traffic).finally(endFault);

@@ -78,7 +78,7 @@ export function armedScenarios(debian?: string): void {
         const { primary, secondary } = await withDcOn(guest, dc);
         await site.ready();
         const [traffic, fenced] = [await startTraffic(guest), await fencings(guest)];
-        await duringSlowAction(lab, async () => {
+        await duringSlowAction(lab, secondary, async () => {
           const cut_ms = Date.now();
           await lab.power.crash(primary);
           await continuesOn(guest, secondary, traffic);

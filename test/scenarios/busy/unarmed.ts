@@ -24,9 +24,14 @@ export function unarmedScenarios(debian?: string): void {
   useProtectedGuest(() => guest);
 
   const run = (node: string, line: string) => guest.lab.node(node).run(line.split(' '));
-  const whileBusy = async (dc: keyof Pair, work: (pair: Pair) => Promise<unknown>) => {
+  /** @param on the side of the slow action */
+  const whileBusy = async (
+    dc: keyof Pair,
+    work: (pair: Pair) => Promise<unknown>,
+    on: keyof Pair = 'secondary',
+  ) => {
     const pair = await withDcOn(guest, dc);
-    await duringSlowAction(guest.lab, () => work(pair));
+    await duringSlowAction(guest.lab, pair[on], () => work(pair));
     return pair;
   };
 
@@ -34,10 +39,14 @@ export function unarmedScenarios(debian?: string): void {
     'the guest continues when the secondary loses power, with the DC on the %s',
     async (dc) => {
       const [traffic, before] = [await startTraffic(guest), await fencings(guest)];
-      const { primary } = await whileBusy(dc, async ({ primary, secondary }) => {
-        await guest.lab.power.crash(secondary);
-        await continuesOn(guest, primary, traffic);
-      });
+      const { primary } = await whileBusy(
+        dc,
+        async ({ primary, secondary }) => {
+          await guest.lab.power.crash(secondary);
+          await continuesOn(guest, primary, traffic);
+        },
+        'primary',
+      );
       await convergesOn(guest, primary);
       expect(await fencings(guest)).toBe(before + 1);
     },
@@ -79,7 +88,7 @@ export function unarmedScenarios(debian?: string): void {
     await guest.promotedOn(secondary);
     await guest.protected();
     await sleep(SETTINGS_CHECK_MS);
-    await duringSlowAction(guest.lab, async () => {
+    await duringSlowAction(guest.lab, primary, async () => {
       await guest.killQemu(secondary);
       await continuesOn(guest, primary, traffic);
       await run(primary, `crm_resource --resource ${RESOURCE}-clone --clear`);

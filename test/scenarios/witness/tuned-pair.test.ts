@@ -46,7 +46,7 @@ test('the replica resumes before the fencing while a service takes long to start
   const { primary, secondary } = await withDcOn(guest, 'secondary');
   await site.ready();
   const [traffic, fenced] = [await startTraffic(guest), await fencings(guest)];
-  await duringSlowAction(lab, async () => {
+  await duringSlowAction(lab, secondary, async () => {
     await lab.power.crash(primary);
     await continuesOn(guest, secondary, traffic);
     expect(await fencings(guest)).toBe(fenced);
