@@ -4,6 +4,7 @@ import type { Results } from '../report/results.js';
 import type { Settings } from '../settings.js';
 import { Fleet } from './fleet.js';
 import { measureIdleCost, startPlainGuest, vmCpuPercent, type IdleCost } from './idle.js';
+import { measureCibCost, padCib } from './large-cib.js';
 import { cutPower, type Recovery } from './power-cut.js';
 import { installQueryCounter } from './queries.js';
 import { resyncOnSlowLink } from './resync.js';
@@ -114,6 +115,22 @@ async function measureResync(settings: Settings, results: Results): Promise<void
   });
 }
 
+/** Observes both sizes at the same time, so that other load disturbs them alike. */
+async function measureLargeCib(_settings: Settings, results: Results): Promise<void> {
+  await withFleet(2, (usual) =>
+    withFleet(2, async (large) => {
+      const cases = [
+        [usual, { vms: 20, nodes: 2 }],
+        [large, { vms: 200, nodes: 20 }],
+      ] as const;
+      await Promise.all(cases.map(([fleet]) => fleet.growTo(1)));
+      await Promise.all(cases.map(([fleet, size]) => padCib(fleet, size)));
+      await Promise.all(cases.map(([fleet, size]) => measureCibCost(fleet, size, results)));
+      results.accel = await usual.accel();
+    }),
+  );
+}
+
 export const DENSITY: readonly ClusterBenchmark[] = [
   { name: 'density-idle', title: 'CPU time that protection adds to an idle guest', run: measureIdle },
   {
@@ -127,4 +144,5 @@ export const DENSITY: readonly ClusterBenchmark[] = [
     run: (settings, results) => measureGrowth(4, settings, results),
   },
   { name: 'density-resync', title: 'concurrent initial syncs on a slow link', run: measureResync },
+  { name: 'density-cib', title: 'CPU time of a supervisor with a large CIB', run: measureLargeCib },
 ];

@@ -17,7 +17,7 @@ const LOG = '/var/log/cluster-queries';
 const INSTALL = `
   : >${LOG}
   for tool; do
-    printf '#!/bin/sh\\necho %s "$1" "$2" >>${LOG}\\nexec /usr/sbin/%s "$@"\\n' "$tool" "$tool" >"/usr/local/sbin/$tool"
+    printf '#!/bin/sh\\necho %s "$1" "$2" "$3" >>${LOG}\\nexec /usr/sbin/%s "$@"\\n' "$tool" "$tool" >"/usr/local/sbin/$tool"
     chmod 755 "/usr/local/sbin/$tool"
   done`;
 
@@ -26,11 +26,11 @@ export async function installQueryCounter(lab: Lab): Promise<void> {
   for (const node of lab.nodes) await lab.node(node).run(['sh', '-ec', INSTALL, 'sh', ...TOOLS]);
 }
 
-/** The calls so far on all nodes, including those without power. */
-export async function countQueries(lab: Lab): Promise<number> {
+/** The calls so far on all nodes, including those without power. `command` selects the calls that begin with it. */
+export async function countQueries(lab: Lab, command = ''): Promise<number> {
   const logs = await Promise.all(lab.nodes.map((node) => readFile(lab.onDisk(node, LOG), 'utf8')));
-  const count = logs.join('').split('\n').length - 1;
-  if (count === 0)
+  const calls = logs.join('').split('\n').slice(0, -1);
+  if (calls.length === 0)
     throw new Error('no cluster query was counted: put /usr/local/sbin before /usr/sbin in PATH');
-  return count;
+  return calls.filter((call) => call.startsWith(command)).length;
 }

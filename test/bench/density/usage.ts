@@ -49,17 +49,24 @@ export function parseUsage(list: string): { readonly cpu_seconds: Usage; readonl
   return { cpu_seconds, memory_mib };
 }
 
-async function sample(lab: Lab, withMemory: boolean): Promise<ReturnType<typeof parseUsage>> {
+async function listProcesses(lab: Lab, withMemory: boolean): Promise<string> {
   const lists = lab.nodes.map((node) => lab.node(node).run(['perl', '-e', LIST, withMemory ? '1' : '0']));
-  return parseUsage((await Promise.all(lists)).join('\n'));
+  return (await Promise.all(lists)).join('\n');
 }
 
 /** The CPU seconds that all nodes have used so far. */
 export async function cpuSeconds(lab: Lab): Promise<Usage> {
-  return (await sample(lab, false)).cpu_seconds;
+  return parseUsage(await listProcesses(lab, false)).cpu_seconds;
+}
+
+/** The same for the processes with one name. */
+export async function cpuSecondsOf(lab: Lab, name: string): Promise<number> {
+  const lines = (await listProcesses(lab, false)).split('\n').filter((line) => line.includes(` (${name}) `));
+  if (lines.length === 0) throw new Error(`no node runs ${name}`);
+  return Object.values(parseUsage(lines.join('\n')).cpu_seconds).reduce((sum, seconds) => sum + seconds);
 }
 
 /** The proportional set size (PSS) on all nodes, including guest RAM. */
 export async function memoryMib(lab: Lab): Promise<Usage> {
-  return (await sample(lab, true)).memory_mib;
+  return parseUsage(await listProcesses(lab, true)).memory_mib;
 }
