@@ -23,6 +23,7 @@ import { seconds, type Reporter } from './reporter.js';
 import type { DemoResult } from './result.js';
 
 const RESOURCE = 'vm1';
+const STATUS = ['kemari', 'status'];
 const GUEST_MIB = 256;
 const PROTECTED_SPAN_MS = 4000;
 const AFTER_SPAN_MS = 2000;
@@ -111,10 +112,9 @@ export class DemoScenario {
   async #tune(): Promise<void> {
     const reporter = this.#reporter;
     reporter.title('A failover that does not wait for the fencing');
-    const tune = ['kemari', 'tune', '--apply'];
-    reporter.command('n1', tune);
-    reporter.output(await this.#lab.node('n1').run(tune));
+    await this.#show('n1', ['kemari', 'tune', '--apply']);
     await reporter.wait('arm the pair', new ProtectedGuest(this.#lab).armed());
+    await this.#show('n1', STATUS);
   }
 
   async #create(): Promise<string> {
@@ -129,8 +129,6 @@ export class DemoScenario {
       `initial sync from ${promoted} to the secondary`,
       waitUntilProtected(lab, promoted, RESOURCE, 120_000),
     );
-    reporter.command('n1', ['crm_mon', '-1']);
-    reporter.output(await lab.node('n1').run(['crm_mon', '-1']));
     return promoted;
   }
 
@@ -177,8 +175,12 @@ export class DemoScenario {
     );
     const crash_to_first_reply_ms = first.arrived_ms - cut_ms;
     call('the guest replies again on the same connection', first.arrived_ms);
-    reporter.command(survivor, ['crm_mon', '-1']);
-    reporter.output(await lab.node(survivor).run(['crm_mon', '-1']));
+    await this.#show(survivor, ['crm_mon', '-1', '--include=none,nodes,resources']);
+    reporter.say(`Pacemaker lists ${victim} as Promoted until it is fenced, but this is no split brain`);
+    reporter.say(
+      `the witness has granted the guest to ${survivor}, so ${victim} could release no output even if it still ran`,
+    );
+    await this.#show(survivor, STATUS);
 
     const solo_ms = Date.now();
     const back_ms = await reporter.wait(
@@ -246,6 +248,11 @@ export class DemoScenario {
     this.#checkpoints += (await this.#engine(to)).checkpoints;
     reporter.say(`switchover complete; the downtime was ${Math.round(gap_ms)} ms`);
     return gap_ms;
+  }
+
+  async #show(node: string, command: readonly string[]): Promise<void> {
+    this.#reporter.command(node, command);
+    this.#reporter.output(await this.#lab.node(node).run(command));
   }
 
   async #engine(node: string): Promise<EngineStatus> {
