@@ -1,4 +1,5 @@
 import { AgentError } from './error.js';
+import { startTimeout } from './start-timeout.js';
 
 /** Waits for `work` with a timeout. The work is not cancelled. @throws AgentError timeout */
 export async function bounded<Result>(
@@ -6,15 +7,15 @@ export async function bounded<Result>(
   work: Promise<Result>,
   timeoutMs: number,
 ): Promise<Result> {
-  let timer: NodeJS.Timeout | undefined;
+  let cancel: (() => void) | undefined;
   const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => {
+    cancel = startTimeout(() => {
       reject(new AgentError('timeout', `${what} took more than ${Math.floor(timeoutMs)} ms`));
     }, timeoutMs);
   });
   try {
     return await Promise.race([work, late]);
   } finally {
-    clearTimeout(timer);
+    cancel?.();
   }
 }

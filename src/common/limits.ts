@@ -30,6 +30,8 @@ export const limits = {
 
   /** A local status request. The server answers from memory, so a timeout means that it hangs. */
   status_ms: 5_000,
+  /** The end of a timeout, which a stall of the waiting process cannot use up. Must be below `action_margin_ms`. */
+  after_stall_ms: 2_000,
   /** A ping to the supervisor. */
   ping_ms: 2_000,
   /** Retry interval for a write to a full pipe. */
@@ -92,6 +94,12 @@ export const limits = {
   kill_min_ms: 500,
   /** Inactivity after which the engine's data thread is considered hung. */
   data_thread_stuck_ms: 15_000,
+  /** How long such a thread may take to run again. The whole engine may have stalled with its host. */
+  data_thread_wake_ms: 1_000,
+  /** The time to start a trivial program from which a failed script does not count. */
+  host_stall_ms: 2_000,
+  /** Wait for the rest of a script's output after its exit. */
+  script_output_ms: 100,
   /** Retry interval for monitor scripts while the guest boots. */
   script_retry_ms: 1_000,
   /** Wait for a script's process group to exit after its timeout. */
@@ -183,6 +191,13 @@ export const limits = {
   /** Poll interval for the obstacle of a failed start, and how long the wait lasts once the cluster shows no failure. */
   start_obstacle_poll_ms: 5_000,
   start_obstacle_forget_ms: 60_000,
+  /** Poll interval of a deferred stop, and the consecutive failed queries after which it stops the instance. */
+  deferred_stop_poll_ms: 2_000,
+  deferred_stop_tries: 5,
+  /** How long a stop of Pacemaker waits for replicas by default. Pacemaker's unit allows 30 minutes. */
+  replica_wait_ms: 600_000,
+  /** The same while no node can take a replica, but one runs Corosync and may be restarting Pacemaker. */
+  rejoin_wait_ms: 20_000,
   /** The difference between the wall clocks of two nodes from which doctor reports it. */
   clock_offset_s: 5,
   /** Interval for verifying that a node attribute still exists. The score is verified every second time. */

@@ -2,21 +2,14 @@ import { connect, type Socket } from 'node:net';
 import { AgentError } from './error.js';
 import { limits } from './limits.js';
 import { parseLine, type Message } from './message.js';
+import { startTimeout } from './start-timeout.js';
 
 const NEWLINE = 0x0a;
 
 interface Pending {
   resolve(reply: Message): void;
   reject(error: AgentError): void;
-  readonly timer: NodeJS.Timeout;
-}
-
-/**
- * Like setTimeout, but first handles the input that has arrived. Node.js runs expired timers before it polls its sockets,
- * so a stall of this process would otherwise count against the server.
- */
-function afterInput(expire: () => void, timeoutMs: number): NodeJS.Timeout {
-  return setTimeout(() => setImmediate(expire), timeoutMs);
+  cancelTimeout(): void;
 }
 
 /** Splits a stream into lines and limits the memory that an unterminated line can use. */
@@ -81,17 +74,16 @@ export class LineChannel {
   static open(path: string, peer: string, timeoutMs: number): Promise<LineChannel> {
     return new Promise((resolve, reject) => {
       const channel = new LineChannel(path, peer);
-      const timer = afterInput(() => {
-        if (!channel.#socket.connecting) return;
+      const cancelTimeout = startTimeout(() => {
         channel.close();
         reject(new AgentError('timeout', `${peer} did not accept a connection within ${timeoutMs} ms`));
       }, timeoutMs);
       channel.#socket.once('connect', () => {
-        clearTimeout(timer);
+        cancelTimeout();
         resolve(channel);
       });
       channel.#socket.once('error', (error) => {
-        clearTimeout(timer);
+        cancelTimeout();
         reject(new AgentError('not-running', `${peer} does not listen on ${path}`, { cause: error }));
       });
     });
@@ -106,11 +98,11 @@ export class LineChannel {
       }
       const id = this.#nextId++;
       this.#socket.write(`${JSON.stringify({ v: 1, id, ...body })}\n`);
-      const timer = afterInput(() => {
+      const cancelTimeout = startTimeout(() => {
         this.#pending.delete(id);
         reject(new AgentError('timeout', `${this.#peer} did not answer within ${timeoutMs} ms`));
       }, timeoutMs);
-      this.#pending.set(id, { resolve, reject, timer });
+      this.#pending.set(id, { resolve, reject, cancelTimeout });
     });
   }
 
@@ -139,7 +131,7 @@ export class LineChannel {
     // Ignore a late reply to a request that timed out.
     if (!pending || typeof id !== 'number') return;
     this.#pending.delete(id);
-    clearTimeout(pending.timer);
+    pending.cancelTimeout();
     pending.resolve(message);
   }
 
@@ -148,7 +140,7 @@ export class LineChannel {
     this.#closed = why;
     this.#socket.destroy();
     for (const pending of this.#pending.values()) {
-      clearTimeout(pending.timer);
+      pending.cancelTimeout();
       pending.reject(why);
     }
     this.#pending.clear();

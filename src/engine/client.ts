@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import * as v from 'valibot';
 import { AgentError, quote, type ErrorCode } from '../common/error.js';
 import { limits } from '../common/limits.js';
@@ -86,8 +87,13 @@ export class EngineClient {
     await this.#ask({ command: 'subscribe' }, emptyReply, limits.status_ms);
   }
 
+  /** After a stall of the whole engine, the control thread may answer before the data thread has run again. */
   async status(): Promise<EngineStatus> {
-    return (await this.#ask({ command: 'status' }, statusReply, limits.status_ms)).status;
+    const ask = async () => (await this.#ask({ command: 'status' }, statusReply, limits.status_ms)).status;
+    const status = await ask();
+    if (status.data_thread_idle_ms <= limits.data_thread_stuck_ms) return status;
+    await sleep(limits.data_thread_wake_ms);
+    return await ask();
   }
 
   /**

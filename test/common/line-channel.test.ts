@@ -67,6 +67,14 @@ test('a stalled client reads a waiting reply before it times out', async () => {
   expect(await reply).toMatchObject({ id: 2 });
 });
 
+test('a server that has stalled with its client gets time to answer', async () => {
+  const channel = await peer((socket) => {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_100);
+    setTimeout(() => socket.write('{"v":1,"id":1,"ok":{}}\n'), 50);
+  });
+  expect(await channel.request({}, 1_000)).toMatchObject({ id: 1 });
+});
+
 test('a closed connection fails all requests', async () => {
   const channel = await peer((socket) => {
     socket.destroy();

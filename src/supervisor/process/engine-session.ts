@@ -1,6 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Logger } from 'pino';
-import { monotonic } from '../../common/clock.js';
 import { awaitReady, startEngine, type AcceptedGenerations } from '../../engine/child.js';
 import { EngineClient, withEngine } from '../../engine/client.js';
 import { engineExitError, logSize, readExitReason } from '../../engine/exit-reason.js';
@@ -19,6 +18,7 @@ import {
   killAndWait,
   type ProcessIdentity,
 } from '../../common/process-identity.js';
+import { startTimeout } from '../../common/start-timeout.js';
 import { childrenOf, storageDaemons } from '../../state/process-record.js';
 
 export interface SessionOwner {
@@ -261,7 +261,8 @@ export class EngineSession {
 
   /** Handles a closed connection. If the engine died, this happens before its exit status arrives. */
   async #reconnect(why: AgentError): Promise<void> {
-    const deadline = monotonic() + limits.engine_reconnect_ms;
+    let isLate = false as boolean;
+    startTimeout(() => (isLate = true), limits.engine_reconnect_ms);
     let pause = 1;
     while (!this.#over) {
       if (!isRunning(this.engine)) {
@@ -271,7 +272,7 @@ export class EngineSession {
         this.#loseToExit();
         return;
       }
-      if (monotonic() >= deadline) {
+      if (isLate) {
         this.#lose(
           new AgentError(
             'engine-failed',
