@@ -169,6 +169,7 @@ test('only the listed modules spawn processes', async () => {
   expect(starters.sort()).toEqual([
     'actions/background-process.ts',
     'actions/monitor/scripts.ts',
+    'actions/monitor/stall-watch.ts',
     'actions/offline/state-process.ts',
     'cli/drill/ping.ts',
     'cli/guest/console.ts',

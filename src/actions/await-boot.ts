@@ -16,14 +16,18 @@ import { runScripts } from './monitor/scripts.js';
  */
 export async function awaitBoot(paths: ResourcePaths, env: Environment, deadline: number): Promise<void> {
   const scripts = scriptsOf(env);
+  let hasStalled = false;
   for (;;) {
     const result = await runScripts('monitor_scripts', scripts, env, deadline);
     if (result.outcome === 'passed') return;
-    if (result.outcome === 'error') {
+    hasStalled ||= result.outcome === 'stalled';
+    const isLate = monotonic() + limits.script_retry_ms >= deadline;
+    // After a stall, the guest has had less time than the operator allows. The monitors then judge it.
+    if (result.outcome === 'error' || (isLate && hasStalled)) {
       writeAll(2, `${result.message}\n`);
       return;
     }
-    if (monotonic() + limits.script_retry_ms >= deadline) {
+    if (isLate) {
       const sick = elide(
         `the guest did not come up in time: ${result.message}`,
         limits.health_message_characters,

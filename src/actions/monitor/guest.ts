@@ -51,7 +51,8 @@ export async function checkGuestHealth(
     const isLate = context.deadline - began < context.budget_ms / 2;
     const shareMs = context.budget_ms / scripts.length;
     const result = await runScripts('monitor_scripts', scripts, context.env, context.deadline);
-    if (result.outcome === 'error') return inconclusive(healthy, result.message);
+    if (result.outcome === 'error' || result.outcome === 'stalled')
+      return inconclusive(healthy, result.message);
     // A timeout is inconclusive if a slow host or an earlier script left too little time.
     if (result.outcome === 'timeout' && (isLate || result.allowed_ms < shareMs / 2))
       return inconclusive(

@@ -261,7 +261,17 @@ test('a script timeout is inconclusive if the monitor stalled during an earlier 
   await host.run('monitor', { ...env, OCF_RESKEY_monitor_scripts: '/nowhere/script' });
   const monitored = await host.run('monitor', { ...env, OCF_RESKEY_CRM_meta_timeout: '9000' });
   expect(monitored).toMatchObject({ code: 191 });
-  expect(monitored.reason).toMatch(/next timed out after \d s; inconclusive/);
+  expect(monitored.reason).toMatch(/^inconclusive, because this host stalled: .*next timed out/);
+  expect(await host.status()).toMatchObject({ sick: null });
+});
+
+test('a script timeout is inconclusive if no program starts on the host', async () => {
+  const host = await started(protectedPrimary);
+  const env = { ...level20, OCF_RESKEY_monitor_scripts: await script(host, 'slow', 'sleep 600') };
+  await script(host, 'bin/true', 'sleep 5');
+  await eventually('output has flowed for 8 s', async () => flowingMs(await host.status()) > 8000);
+  const monitored = await monitorUntil(host, { ...env, OCF_RESKEY_CRM_meta_timeout: '9000' }, 191);
+  expect(monitored.reason).toMatch(/^inconclusive, because this host stalled/);
   expect(await host.status()).toMatchObject({ sick: null });
 });
 
