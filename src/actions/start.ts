@@ -62,6 +62,7 @@ async function startInstance(env: Environment, caller: 'action' | 'background'):
 
   const existing = () => import('./existing-instance.js');
   const hasRunDir = wasStarted(paths);
+  if (hasRunDir) await (await import('./deferred-stop.js')).cancelDeferredStop(paths);
   if (hasRunDir && (await (await existing()).runsAlready(paths, env, deadline))) return exitCode.ok;
 
   // A remote node has no domain XML either, and that error would mislead.

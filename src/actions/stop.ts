@@ -15,8 +15,9 @@ import { askSupervisor } from '../supervisor/client/client.js';
 import { findProcesses, readProcessRecord } from '../state/process-record.js';
 import { killAll } from '../supervisor/process/kill-all.js';
 import { ensureSupervisor } from '../supervisor/client/await-supervisor.js';
-import { pathsIfStartable, wasStarted } from './context.js';
+import { contextOf, pathsIfStartable, wasStarted } from './context.js';
 import { cancelDeferredStart } from './deferred-start.js';
+import { awaitNoStart, cancelDeferredStop, deferStop } from './deferred-stop.js';
 import { isForced } from './force-stop.js';
 import { demoteBeforeStop } from './omitted-demote.js';
 import { nodeOf } from './node.js';
@@ -29,7 +30,8 @@ import { publishStoppedState } from './offline/publish-state.js';
 
 /**
  * Stops the resource in any state, because Pacemaker fences the node after a failed stop. Tries the supervisor, then
- * the engine, then SIGKILL. The steps are independent and each has a timeout. Success means that no process remains.
+ * the engine, then SIGKILL. The steps are independent and each has a timeout. Success means that no process remains,
+ * unless the stop is deferred.
  */
 export async function stop(given: Environment): Promise<number> {
   const paths = pathsIfStartable(given);
@@ -43,7 +45,16 @@ export async function stop(given: Environment): Promise<number> {
   const began = monotonic();
   await cancelDeferredStart(paths);
   await clearStartFailure(paths);
-  await stopInstance(paths, withoutRejected(paths.run_dir, latest), began, lacksDemote);
+  await cancelDeferredStop(paths);
+  const env = withoutRejected(paths.run_dir, latest);
+  if (!(await deferStop(paths, env, began))) await stopInstance(paths, env, began, lacksDemote);
+  return exitCode.ok;
+}
+
+/** `kemari finish-stop`: the background process of a deferred stop. */
+export async function finishStop(env: Environment): Promise<number> {
+  const { paths } = contextOf(env);
+  if (await awaitNoStart(paths, env)) await stopInstance(paths, env);
   return exitCode.ok;
 }
 

@@ -20,6 +20,8 @@ export interface ResourcePaths {
   readonly empty_marker: string;
   /** The PID file of a deferred start. It exists before the run directory does. */
   readonly deferred_start: string;
+  /** The PID file of a deferred stop. */
+  readonly deferred_stop: string;
   /** Why the last start failed. It exists until the next stop or start. */
   readonly start_failure: string;
   /** The number of failed starts since the last successful one. See `actions/repeat-start.ts`. */
@@ -77,6 +79,7 @@ export function pathsOf(resource: string, env: Environment): ResourcePaths {
     spec: `${runDir}/engine.json`,
     empty_marker: `${runDir}/empty`,
     deferred_start: `${runRoot(env)}/.${resource}.starting`,
+    deferred_stop: `${runDir}/deferred-stop`,
     start_failure: `${runRoot(env)}/.${resource}.start-failure`,
     repeated_start: `${runRoot(env)}/.${resource}.repeated-start`,
     state_dir: stateDir,

@@ -169,7 +169,10 @@ function holders({ holder, peers }: Evidence): readonly string[] {
 function proofOf(evidence: Evidence, cluster: ClusterView, request: OutdateToken): SoloProof | undefined {
   const { acks, allow_unfenced } = evidence;
   const proofs = holders(evidence).map((node): SoloProof | undefined => {
-    return sameToken(acks.get(node), request) ? 'said' : downReason(cluster, node, allow_unfenced);
+    if (sameToken(acks.get(node), request)) return 'said';
+    const reason = downReason(cluster, node, allow_unfenced);
+    // A deferred stop keeps the replica. Its supervisor answers the request.
+    return reason === 'stopped' && evidence.others.get(node)?.has_copy === true ? undefined : reason;
   });
   const weakest = (['stopped', 'fenced', 'said'] as const).find((one) => proofs.includes(one));
   return proofs.includes(undefined) ? undefined : weakest;

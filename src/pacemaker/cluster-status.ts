@@ -12,6 +12,8 @@ export interface NodeStatus {
   readonly unclean: boolean;
   /** The node has joined Corosync, but not yet Pacemaker. crm_mon also reports such a node as in standby. */
   readonly pending: boolean;
+  /** Pacemaker is stopping there. */
+  readonly shutdown?: true;
   readonly standby: boolean;
   readonly maintenance: boolean;
 }
@@ -148,6 +150,7 @@ export function readClusterStatus(document: Element): ClusterStatus {
       online: isTrue(node, 'online'),
       unclean: isTrue(node, 'unclean'),
       pending: isTrue(node, 'pending'),
+      ...(isTrue(node, 'shutdown') && { shutdown: true }),
       standby: isTrue(node, 'standby'),
       maintenance: isTrue(node, 'maintenance'),
     })),

@@ -134,6 +134,7 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
   ],
   ['the peer left after a failed stop', { ...claimed({ ...left, role: 'unclear' }), ...asked }, 'wait'],
   ['the peer stopped the resource', { ...claimed(stopped), ...asked }, 'enter-solo'],
+  ['a deferred stop has kept the replica', { ...claimed(stopped), ...asked, ...peerHasCopy }, 'wait'],
   [
     'the peer was lost after it stopped the resource',
     { ...claimed({ ...unclear, role: 'stopped' }), ...asked },

@@ -79,6 +79,12 @@ export const internalCommands: readonly Command[] = [
     run: async (env) => (await import('../../actions/start.js')).finishStart(env),
   },
   {
+    name: 'finish-stop',
+    summary: 'Stop an instance that was kept for a start, if Pacemaker drops that start',
+    kind: 'internal',
+    run: async (env) => (await import('../../actions/stop.js')).finishStop(env),
+  },
+  {
     name: 'await-storage',
     summary: 'Repeat a failed start when its obstacle has passed',
     kind: 'internal',

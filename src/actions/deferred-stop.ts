@@ -1,0 +1,81 @@
+// After an action has timed out, Pacemaker restarts the instance although it may be healthy. That would end the guest
+// if this node has its last copy, or if both nodes have stalled. The stop action therefore only demotes such an
+// instance, and the start finds it running. A background process completes the stop if Pacemaker drops that start.
+//
+// Meanwhile, the supervisor publishes its node state and answers outdate requests, so no peer takes the copy for gone.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { monotonic } from '../common/clock.js';
+import { messageOf } from '../common/error.js';
+import { limits } from '../common/limits.js';
+import type { Environment, ResourcePaths } from '../common/paths.js';
+import { killAndWait } from '../common/process-identity.js';
+import { writeAll } from '../common/write-all.js';
+import { runsGuest } from '../engine/messages.js';
+import { isComplete } from '../fencing/decide.js';
+import { actionBudget, isRunByPacemaker } from '../pacemaker/environment.js';
+import { exitCode } from '../pacemaker/exit-codes.js';
+import { simulate } from '../pacemaker/simulate.js';
+import { hasTimedOut, isPlainRestart } from '../pacemaker/workarounds/timeout-restart.js';
+import { ensureSupervisor } from '../supervisor/client/await-supervisor.js';
+import { logWarning } from './action-log.js';
+import { spawnBackground } from './background-process.js';
+import { findBackground } from './background-record.js';
+import { wasStarted } from './context.js';
+import { requestDemote } from './demote.js';
+import { nodeOf } from './node.js';
+import { planStop } from './plan-stop.js';
+
+/**
+ * Leaves at least half of the stop's time for a real stop. Never throws.
+ * @param began the monotonic time from which the action's timeout counts
+ * @returns false if the caller must stop the instance
+ */
+export async function deferStop(paths: ResourcePaths, env: Environment, began: number): Promise<boolean> {
+  if (!isRunByPacemaker(env) || !wasStarted(paths)) return false;
+  const deadline = began + planStop(actionBudget(env)).graceful_until_ms / 2;
+  const left = () => Math.max(Math.ceil(deadline - monotonic()), 1);
+  try {
+    const node = await nodeOf(env);
+    if (!(await hasTimedOut(paths.resource, node, Math.ceil(left() / 2)))) return false;
+    if (!(await isPlainRestart(paths.resource, node, `${paths.run_dir}/graph.xml`, left()))) return false;
+    let status = await ensureSupervisor(paths, env, left());
+    if (status.monitor.code === exitCode.promoted) {
+      await requestDemote(env, paths, deadline);
+      status = await ensureSupervisor(paths, env, limits.status_ms);
+    }
+    // The target of a switchover runs the guest before its promote.
+    const { engine } = status.details;
+    const hasCopy = engine && (isComplete(engine) || runsGuest(engine.state));
+    if (status.monitor.code !== exitCode.ok || !hasCopy) return false;
+    await spawnBackground('finish-stop', paths.deferred_stop, env, limits.deferred_stop_poll_ms);
+    logWarning(paths, 'Pacemaker restarts this healthy instance after a timeout; it keeps running');
+    return true;
+  } catch (error) {
+    writeAll(2, `failed to keep ${paths.resource} for a restart; the stop continues: ${messageOf(error)}\n`);
+    return false;
+  }
+}
+
+/** Kills the background process. */
+export async function cancelDeferredStop(paths: ResourcePaths): Promise<void> {
+  await killAndWait(await findBackground(paths.deferred_stop));
+}
+
+/**
+ * Waits while the scheduler plans a start on this node. The start itself kills this process.
+ * @returns whether the instance must stop. It stays if a probe has found it.
+ */
+export async function awaitNoStart(paths: ResourcePaths, env: Environment): Promise<boolean> {
+  const node = await nodeOf(env);
+  for (let failures = 0; failures < limits.deferred_stop_tries;) {
+    const next = await simulate(limits.cluster_tool_max_ms).catch(() => undefined);
+    if (next && !next.includes('start', paths.resource, node)) {
+      if (next.nodesOf(paths.resource).includes(node)) return false;
+      break;
+    }
+    failures = next ? 0 : failures + 1;
+    await sleep(limits.deferred_stop_poll_ms);
+  }
+  logWarning(paths, 'no start has followed the stop; stopping the instance');
+  return true;
+}
