@@ -47,6 +47,7 @@ native=(kemari-engine libkemari_qemu.so)
 legacy_preload=libkemari_preload.so
 xen_library=libkemari_xen.so
 xen_order=/usr/lib/systemd/system/pacemaker.service.d/kemari-xen.conf
+stop_hook=/usr/lib/systemd/system/pacemaker.service.d/kemari.conf
 witness_unit=/usr/lib/systemd/system/kemari-witness.service
 bundles=(kemari-program.cjs kemari.cjs)
 pages=(ocf_kemari_vm.7 kemari.8)
@@ -56,16 +57,23 @@ fail() {
   exit 1
 }
 
+# Applies or withdraws the drop-ins for pacemaker.service while Pacemaker keeps running.
+reload_units() {
+  [[ -n $destdir || ! -d /run/systemd/system ]] || systemctl daemon-reload ||
+    echo "warning: failed to reload the units of systemd: run 'systemctl daemon-reload'" >&2
+}
+
 [[ -n $destdir || $EUID -eq 0 ]] || fail "changing files below /usr needs root: run this with sudo, or with --destdir"
 
 if [[ $uninstall == yes ]]; then
-  rm -f "$destdir"{"$command","$agent","$logrotate","$completion","$witness_unit","$xen_order","$lib/$xen_library"}
+  rm -f "$destdir"{"$command","$agent","$logrotate","$completion","$witness_unit","$stop_hook","$xen_order","$lib/$xen_library"}
   for file in kemari libvirt-server "${native[@]}" "${bundles[@]}" "$dtd" "$legacy_preload"; do rm -f "$destdir$lib/$file"; done
   for page in "${pages[@]}"; do rm -f "$destdir$man/man${page##*.}/$page"; done
   rm -rf "${destdir}${doc:?}" "${destdir}${data:?}"
-  for folder in "$lib" "${agent%/*}"; do
+  for folder in "$lib" "${agent%/*}" "${stop_hook%/*}"; do
     rmdir --ignore-fail-on-non-empty "$destdir$folder" 2>/dev/null || true
   done
+  reload_units
   echo "kemari is uninstalled; /etc/kemari, /var/lib/kemari and /var/log/kemari are left as they are"
   exit 0
 fi
@@ -106,6 +114,8 @@ ln -sfn "$lib/kemari" "$destdir$command"
 ln -sfn "$lib/kemari" "$destdir$agent"
 install -D -m 0644 "$here/logrotate" "$destdir$logrotate"
 install -D -m 0644 "$here/witness/${witness_unit##*/}" "$destdir$witness_unit"
+install -D -m 0644 "$here/systemd/pacemaker.conf" "$destdir$stop_hook"
+reload_units
 install -m 0644 "$dist/$dtd" "$destdir$lib/$dtd"
 for page in "${pages[@]}"; do
   install -D -m 0644 "$dist/$page" "$destdir$man/man${page##*.}/$page"

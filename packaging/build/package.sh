@@ -33,7 +33,7 @@ done
 stage() {
   bash packaging/install.sh --destdir "$1" >/dev/null
   # These belong to the package kemari-xen.
-  rm -rf "$1/usr/lib/kemari/libkemari_xen.so" "$1/usr/lib/systemd/system/pacemaker.service.d"
+  rm -f "$1/usr/lib/kemari/libkemari_xen.so" "$1/usr/lib/systemd/system/pacemaker.service.d/kemari-xen.conf"
   # The single executable is already stripped, and stripping it again would break it.
   strip --strip-unneeded --remove-section=.comment "$1"/usr/lib/kemari/{kemari-engine,*.so}
   mkdir -p "$1/usr/share/kemari"
@@ -45,7 +45,8 @@ stage() {
 # Copies the files of kemari-witness from the staged directory $1 to the new directory $2.
 # The .deb kemari replaces these files without a conflict. A conflict would let apt remove kemari from a cluster node.
 stage_witness() {
-  local doc=$2/usr/share/doc/kemari-witness files=(usr/{sbin,lib/systemd,lib/kemari/kemari,share/man/man8})
+  local doc=$2/usr/share/doc/kemari-witness files=(usr/{sbin,lib/kemari/kemari,share/man/man8})
+  files+=(usr/lib/systemd/system/kemari-witness.service)
   [[ -z $node ]] || files+=(usr/lib/kemari/{kemari,kemari-program}.cjs)
   mkdir -p "$doc"
   (cd "$1" && cp -a --parents "${files[@]}" "$2")
@@ -55,13 +56,14 @@ stage_witness() {
 }
 
 make_deb() {
-  local root=$work/deb/debian/kemari doc libraries
+  local root=$work/deb/debian/kemari doc libraries script
   doc=$root/usr/share/doc/kemari
   stage "$root"
   chmod 0644 "$root"/usr/lib/kemari/*.so
   install -m 0644 packaging/deb/copyright "$doc/copyright"
   install -D -m 0644 packaging/deb/lintian-overrides "$root/usr/share/lintian/overrides/kemari"
   mkdir "$root/DEBIAN"
+  for script in postinst postrm; do install -m 0755 packaging/deb/reload-units "$root/DEBIAN/$script"; done
   libraries=$(deb_libraries "$root"/usr/lib/kemari/{kemari,kemari-engine,*.so})
   build_deb kemari "$(<packaging/deb/control)" "$libraries${node:+, nodejs (>= 20.19)}"
 

@@ -53,6 +53,17 @@ mkdir -p %{buildroot}
 cp -a %{staged}/. %{buildroot}
 install -d -m 0750 %{buildroot}/var/log/kemari
 
+# The drop-in for pacemaker.service must take effect while Pacemaker keeps running.
+%post
+if [ -d /run/systemd/system ]; then
+  systemctl daemon-reload || :
+fi
+
+%postun
+if [ -d /run/systemd/system ]; then
+  systemctl daemon-reload || :
+fi
+
 %files
 %license /usr/share/licenses/kemari
 %doc /usr/share/doc/kemari
@@ -61,6 +72,7 @@ install -d -m 0750 %{buildroot}/var/log/kemari
 /usr/lib/kemari
 /usr/lib/ocf/resource.d/kemari
 /usr/lib/systemd/system/kemari-witness.service
+/usr/lib/systemd/system/pacemaker.service.d
 /usr/sbin/kemari
 /usr/share/bash-completion/completions/kemari
 /usr/share/kemari

@@ -29,6 +29,7 @@ async function built(files: readonly string[]): Promise<{ install: string; destd
   await mkdir(join(folder, 'dist'));
   for (const file of ['install.sh', 'launcher.sh', 'libvirt-server.sh', 'logrotate', `witness/${UNIT}`])
     await copyFile(join(packaging, file), join(folder, 'packaging', file));
+  await cp(join(packaging, 'systemd'), join(folder, 'packaging/systemd'), { recursive: true });
   for (const file of files) await writeFile(join(folder, 'dist', file), '#!/bin/sh\n');
   return { install: join(folder, 'packaging', 'install.sh'), destdir: join(folder, 'root') };
 }
@@ -57,7 +58,11 @@ test('installation is idempotent, and uninstalling removes all files', async () 
   }
   for (const page of PAGES)
     expect((await lstat(join(destdir, `usr/share/man/man${page.slice(-1)}`, page))).mode & 0o777).toBe(0o644);
-  expect(await readdir(join(destdir, 'usr/lib/systemd/system'))).toEqual([UNIT]);
+  expect(await readdir(join(destdir, 'usr/lib/systemd/system'), { recursive: true })).toEqual([
+    UNIT,
+    'pacemaker.service.d',
+    'pacemaker.service.d/kemari.conf',
+  ]);
   const rotation = join(destdir, 'etc/logrotate.d/kemari');
   // logrotate(8) refuses a file that others may write to.
   expect((await lstat(rotation)).mode & 0o777).toBe(0o644);

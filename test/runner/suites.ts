@@ -545,7 +545,8 @@ export const LONG_SUITES: readonly Suite[] = [
   },
   {
     name: 'systemd',
-    description: "A VM's scope on a host that boots systemd: OOM kill and host shutdown; the witness service",
+    description:
+      "A VM's scope on a host that boots systemd: OOM kill and host shutdown; the wait for replicas; the witness service",
     packages: ['debootstrap', 'e2fsprogs', 'xz-utils'],
     images: ['host-vm-systemd'],
     memory_mib: 3600,

@@ -85,6 +85,12 @@ export const internalCommands: readonly Command[] = [
     run: async (env) => (await import('../../actions/stop.js')).finishStop(env),
   },
   {
+    name: 'await-replicas',
+    summary: 'Wait until the local guests have replicas, before systemd stops Pacemaker',
+    kind: 'internal',
+    run: async (env) => (await import('../await-replicas.js')).awaitReplicas(env),
+  },
+  {
     name: 'await-storage',
     summary: 'Repeat a failed start when its obstacle has passed',
     kind: 'internal',

@@ -74,6 +74,7 @@ test('both packages contain the same programs, pages and settings, and require t
     '/usr/share/doc/kemari/notices/npm.txt',
     '/etc/logrotate.d/kemari',
     WITNESS_UNIT,
+    '/usr/lib/systemd/system/pacemaker.service.d/kemari.conf',
   ])
     for (const listing of [inDeb, inRpm]) expect(listing).toContain(file);
   const depends = (await run('dpkg-deb', ['--field', DEB, 'Depends'])).stdout;
@@ -121,13 +122,18 @@ test('kemari-witness requires neither QEMU nor the cluster stack', async () => {
 test.for([
   {
     files: [WITNESS_DEB, DEB],
-    tool: (root: string) => ['dpkg', `--root=${root}`, '--log=/dev/null', '--force-depends'],
+    tool: (root: string) => [
+      'dpkg',
+      `--root=${root}`,
+      '--log=/dev/null',
+      '--force-depends,script-chrootless',
+    ],
     install: ['--install'],
     remove: '--purge',
   },
   {
     files: [WITNESS_RPM, RPM],
-    tool: (root: string) => ['rpm', `--root=${root}`, '--nodeps'],
+    tool: (root: string) => ['rpm', `--root=${root}`, '--nodeps', '--noscripts'],
     install: ['--upgrade', '--replacepkgs'],
     remove: '--erase',
   },
