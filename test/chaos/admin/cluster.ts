@@ -23,8 +23,11 @@ export const OTHER_CONFIG = '/etc/kemari/other.xml';
 export const OTHER_KEY = '/etc/kemari/other.key';
 export const SUFFIX = '-sync';
 
-/** The pcs arguments that declare the storage, and that tie the VM's clone to it. */
-export const CREATE_STORAGE = `resource create ${STORAGE} ocf:pacemaker:Dummy op_sleep=1 clone`;
+/**
+ * The pcs arguments that declare the storage, and that tie the VM's clone to it. The storage's monitor outlasts a stall,
+ * because a restart of the storage on both nodes ends the guest.
+ */
+export const CREATE_STORAGE = `resource create ${STORAGE} ocf:pacemaker:Dummy op_sleep=1 op monitor interval=10s timeout=120s clone`;
 export const storageConstraints = (clone: string): string[] => [
   `constraint order ${STORAGE}-clone then ${clone}`,
   colocate(clone),

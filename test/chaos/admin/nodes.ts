@@ -93,6 +93,18 @@ const restart = (which: Side): Action => ({
   end: ({ guest, [which]: node }) => startCluster(guest.lab, node),
 });
 
+/** As in a package update, each node stops as soon as the other one is online again. */
+const rollingRestart = (first: Side): Action => ({
+  name: `the cluster stack is restarted on one node after the other, first on the ${first}`,
+  then: 'either',
+  begin: async (context) => {
+    for (const node of [context[first], context[otherSide(first)]]) {
+      await stopCluster(context.guest.lab, node);
+      await startCluster(context.guest.lab, node);
+    }
+  },
+});
+
 const QNETD_RESTART: Action = {
   name: 'corosync-qnetd is restarted',
   then: 'stays',
@@ -129,6 +141,7 @@ export const NODE_ACTIONS: readonly fc.Arbitrary<Action>[] = [
   fc.constant(THIRD_NODE),
   fc.tuple(side, fc.boolean()).map(([which, is_in_standby]) => newAddress(which, is_in_standby)),
   side.map(restart),
+  ...SIDES.map((first) => fc.constant(rollingRestart(first))),
   fc.constant(QNETD_RESTART),
   fc
     .tuple(side, fc.constantFrom('ring' as const, 'ring1' as const))

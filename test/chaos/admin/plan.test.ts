@@ -14,9 +14,9 @@ test('the seed determines the steps', () => {
   expect(adminStepOf(17, 9, 'standby')?.fault.name).toContain('standby');
 });
 
-test('every round changes every parameter, and takes less than 125 steps', () => {
+test('every round changes every parameter, and takes less than 130 steps', () => {
   const names = namesOf(17);
-  expect(names.length).toBeLessThan(125);
+  expect(names.length).toBeLessThan(130);
   expect(names.filter((name) => name.startsWith('lasting fault'))).toHaveLength(8);
   const isChanged = (parameter: string) =>
     names.some((name) => new RegExp(`^(brief )?parameter ${parameter}=`).test(name));

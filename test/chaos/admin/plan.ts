@@ -15,6 +15,7 @@ import { OTHER_RESOURCE_ACTIONS } from './other-resources.js';
 import { PARAMETER_ACTIONS } from './parameters.js';
 import { PLACEMENT_ACTIONS } from './placement.js';
 import { PUSH, afterPush } from './push.js';
+import { STALLS } from './stalls.js';
 import { UPKEEP_ACTIONS } from './upkeep.js';
 
 export interface AdminStep {
@@ -94,6 +95,7 @@ const lastingSteps = (kind: GuestKind) =>
 
 const OTHER_STEPS = fc.tuple(
   ...ACTIONS.map((action) => held(action, 0)),
+  ...STALLS.map((stall) => held(stall, 0)),
   ...Array.from({ length: FAULTS_PER_ROUND }, () => held(anyFault, 6000)),
   ...Array.from({ length: OVERLAPS_PER_ROUND }, () => held(overlap, 2000)),
 );
