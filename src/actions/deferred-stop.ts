@@ -12,10 +12,12 @@ import { killAndWait } from '../common/process-identity.js';
 import { writeAll } from '../common/write-all.js';
 import { runsGuest } from '../engine/messages.js';
 import { isComplete } from '../fencing/decide.js';
+import { isPlainRestart } from '../fencing/scheduled-steps.js';
 import { actionBudget, isRunByPacemaker } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { simulate } from '../pacemaker/simulate.js';
-import { hasTimedOut, isPlainRestart } from '../pacemaker/workarounds/timeout-restart.js';
+import { nextTransition } from '../pacemaker/transition-graph.js';
+import { hasTimedOut } from '../pacemaker/workarounds/timeout-restart.js';
 import { ensureSupervisor } from '../supervisor/client/await-supervisor.js';
 import { logWarning } from './action-log.js';
 import { spawnBackground } from './background-process.js';
@@ -37,7 +39,8 @@ export async function deferStop(paths: ResourcePaths, env: Environment, began: n
   try {
     const node = await nodeOf(env);
     if (!(await hasTimedOut(paths.resource, node, Math.ceil(left() / 2)))) return false;
-    if (!(await isPlainRestart(paths.resource, node, `${paths.run_dir}/graph.xml`, left()))) return false;
+    const graph = await nextTransition(paths.run_dir, undefined, left());
+    if (!isPlainRestart(graph, { resource: paths.resource, node })) return false;
     let status = await ensureSupervisor(paths, env, left());
     if (status.monitor.code === exitCode.promoted) {
       await requestDemote(env, paths, deadline);

@@ -89,3 +89,21 @@ export function scheduledDemotion(
     kind === 'resource' && resource === instance.resource && operation === 'promote';
   return graph.actions.some(isPromote) ? 'move' : 'pause';
 }
+
+/**
+ * Whether the scheduler starts the instance again, and takes nothing away from it before that. The graph may lack the
+ * stop, because a new DC repeats a stop that is still running.
+ */
+export function isPlainRestart(graph: TransitionGraph, instance: Omit<Instance, 'clone'>): boolean {
+  const stop = localAction(graph, instance, 'stop');
+  if (!localAction(graph, instance, 'start')) return false;
+  // Such an action belongs to a resource that the VM is ordered after, for example its storage.
+  return !graph.actions.some(
+    (one) =>
+      one.kind === 'resource' &&
+      one.node === instance.node &&
+      ['stop', 'demote'].includes(one.operation) &&
+      stop !== undefined &&
+      actionsBefore(one).includes(stop),
+  );
+}

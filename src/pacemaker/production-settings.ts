@@ -3,7 +3,7 @@
 // None of them is part of an operation digest, so adding them restarts nothing. A value that the operator has set, on
 // the resource or in the defaults, is never changed. The agent removes its own value if a default appears later.
 //
-// A stop action cannot know that a start follows, so it cannot keep the guest. Scores must keep an instance in place instead.
+// A stop action keeps the guest only for a restart on the same node. Scores must therefore keep an instance in place.
 // Infinite stickiness ties with any preference, and does not affect the promotion. The operator can lower the stickiness, and a
 // push can delete it. The only copy of a guest therefore also publishes an infinite promotion score. A protected primary never
 // does, because that score would block a move.

@@ -13,13 +13,9 @@ export interface Simulation {
   includes(action: 'start' | 'stop', resource: string, node: string): boolean;
 }
 
-/**
- * @param graphFile receives the transition graph
- * @throws AgentError if the cluster does not answer
- */
-export async function simulate(timeout_ms: number, graphFile?: string): Promise<Simulation> {
+/** @throws AgentError if the cluster does not answer */
+export async function simulate(timeout_ms: number): Promise<Simulation> {
   const args = ['--live-check', '--simulate', '--output-as=xml'];
-  if (graphFile !== undefined) args.push('--save-graph', graphFile);
   const output = parseCib(await tool('crm_simulate', args, limits.cib_bytes, timeout_ms), 'crm_simulate');
   const section = (name: string): Element => ({ ...output, children: descendants(output, name) });
   const outcome = readClusterStatus(section('revised_cluster_status'));

@@ -33,13 +33,17 @@ const KINDS: Readonly<Record<string, GraphAction['kind']>> = { rsc_op: 'resource
  * @param assumed an action that the scheduler should take for successful, as `RESOURCE_ACTION_0@NODE`
  * @throws AgentError if the cluster does not answer
  */
-export async function nextTransition(directory: string, assumed?: string): Promise<TransitionGraph> {
+export async function nextTransition(
+  directory: string,
+  assumed?: string,
+  timeout_ms: number = limits.whole_cib_ms,
+): Promise<TransitionGraph> {
   const prefix = `${directory}/${randomUUID()}`;
   const [graph, cib] = [`${prefix}.graph`, `${prefix}.cib`];
   const args = ['--live-check', '--run', '--quiet', '--save-graph', graph, '--save-output', cib];
   if (assumed !== undefined) args.push('--op-inject', `${assumed}=0`);
   try {
-    await tool('crm_simulate', args, limits.cib_bytes, limits.whole_cib_ms);
+    await tool('crm_simulate', args, limits.cib_bytes, timeout_ms);
     return readGraph(parseCib(await readFile(graph, 'utf8'), 'crm_simulate'));
   } finally {
     await Promise.all([graph, cib].map((file) => rm(file, { force: true })));

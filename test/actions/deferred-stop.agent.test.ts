@@ -33,9 +33,9 @@ async function started(status: Readonly<Record<string, unknown>>, change: (cib: 
 }
 
 test.for([
-  [solo, 'parked'],
-  [inSync, 'in-sync'],
-] as const)('a restart after a timeout keeps the copy of $0.role', async ([status, state]) => {
+  ['parked', solo],
+  ['in-sync', inSync],
+] as const)('a restart after a timeout leaves the copy %s', async ([state, status]) => {
   const host = await started(status, timedOut);
   const { engine } = await host.record();
   expect(await host.run('stop', timeout)).toMatchObject({ code: 0 });

@@ -1,5 +1,8 @@
+import { dirname } from 'node:path';
 import { expect } from 'vitest';
-import { hasTimedOut, isPlainRestart } from '../../../src/pacemaker/workarounds/timeout-restart.js';
+import { isPlainRestart } from '../../../src/fencing/scheduled-steps.js';
+import { nextTransition } from '../../../src/pacemaker/transition-graph.js';
+import { hasTimedOut } from '../../../src/pacemaker/workarounds/timeout-restart.js';
 import {
   AFTER_STORAGE,
   CibFile,
@@ -10,7 +13,8 @@ import {
 import { withFailedMonitor, withStandby } from '../../fixtures/timed-out.js';
 
 const TIMEOUT_MS = 60_000;
-const restarts = (cib: CibFile, node: string) => isPlainRestart('vm1', node, `${cib.path}.graph`, TIMEOUT_MS);
+const restarts = async (cib: CibFile, node: string) =>
+  isPlainRestart(await nextTransition(dirname(cib.path), undefined, TIMEOUT_MS), { resource: 'vm1', node });
 
 test('a timeout counts only on its own node, and a verdict does not count', async () => {
   const cib = await CibFile.protected();
@@ -27,6 +31,14 @@ test('a recovery is a plain restart, and a standby is not', async () => {
   expect([await restarts(cib, 'n1'), await restarts(cib, 'n2')]).toEqual([false, true]);
   await cib.edit((xml) => withStandby(xml, 'n2'));
   expect(await restarts(cib, 'n2')).toBe(false);
+});
+
+test('a stop that a new DC repeats belongs to the same restart', async () => {
+  const cib = await CibFile.protected();
+  await cib.edit((xml) => withFailedMonitor(xml, 'n2', 2));
+  expect(await cib.actions('--op-inject', 'vm1_stop_0@n2=0', '--save-input', cib.path)).toEqual(['start n2']);
+  expect(await hasTimedOut('vm1', 'n2', TIMEOUT_MS)).toBe(true);
+  expect(await restarts(cib, 'n2')).toBe(true);
 });
 
 test.for([

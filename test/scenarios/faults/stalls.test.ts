@@ -53,7 +53,12 @@ test('the probes time out on both hosts', async () => {
   await guest.lab.idle('n1');
   const traffic = await startTraffic(guest);
   const cause = () => pcs(`resource refresh ${RESOURCE}`);
-  await stall(guest.lab, { nodes: guest.lab.nodes, seconds: 26, from: 'an action with a timeout of 11 s', cause });
+  await stall(guest.lab, {
+    nodes: guest.lab.nodes,
+    seconds: 26,
+    from: 'an action with a timeout of 11 s',
+    cause,
+  });
   await expectSurvival(traffic, 'monitor_0');
 });
 
