@@ -18,7 +18,14 @@ is_promoted() { crm_mon --one-shot | grep 'Promoted: \[ n1 \]'; }
 truncate --size 1M /srv/vm1.img
 disk="<disk type='file'><driver type='raw'/><source file='/srv/vm1.img'/><target dev='vda' bus='virtio'/></disk>"
 sed -i "/<kernel>/d; /<initrd>/d; s|</devices>|$disk&|" /etc/kemari/vm1.xml
-sed -i 's|<nvpair id="port"|<nvpair id="force" name="force_stop" value="true"/>&|' /var/lib/pacemaker/cib/cib.xml
+# Pacemaker reports a node as pending only if fencing is enabled. It never uses this device, and must not wait for a probe on n2.
+sed -i -f - /var/lib/pacemaker/cib/cib.xml <<'END'
+s|<nvpair id="port"|<nvpair id="force" name="force_stop" value="true"/>&|
+s|stonith-enabled|startup-fencing|
+s|<resources>|&<primitive id="device" class="stonith" type="fence_legacy"/>|
+s|<constraints/>|<constraints><rsc_location id="unused" rsc="device" node="n1" score="-INFINITY" resource-discovery="never"/></constraints>|
+s|</constraints>|<rsc_location id="unprobed" rsc="vm1-clone" node="n2" score="0" resource-discovery="never"/>&|
+END
 install -D /dev/stdin /var/lib/kemari/vm1/state.json <<'END'
 {"version": 2, "vm_uuid": "6f1c1d2e-3a4b-4c5d-8e6f-7a8b9c0d1e2f", "generation": 1, "owner": "n1", "role": "secondary",
  "sync": "solo", "boot_id": "earlier", "outdated_through": 0}
@@ -41,6 +48,7 @@ systemctl daemon-reload
 systemctl start pacemaker
 bash packaging/install.sh >&2
 await is_promoted
+crm_mon --one-shot | sed 's/^/status=/'
 
 mark
 crashed=$(main_pid)
