@@ -1,6 +1,6 @@
 #!/bin/bash
 # Runs in the host VM with systemd. Stops Pacemaker in several ways while the guest has no replica, and prints the
-# journal of each as NAME=LINE. The second node runs only Corosync, as it does while Pacemaker restarts there.
+# journal of each as NAME=LINE. The second node is off. A mock reports it as pending, as if Pacemaker were starting there.
 set -euo pipefail
 # shellcheck source=test/host-vm/systemd/cluster.sh
 . test/host-vm/systemd/cluster.sh
@@ -18,29 +18,19 @@ is_promoted() { crm_mon --one-shot | grep 'Promoted: \[ n1 \]'; }
 truncate --size 1M /srv/vm1.img
 disk="<disk type='file'><driver type='raw'/><source file='/srv/vm1.img'/><target dev='vda' bus='virtio'/></disk>"
 sed -i "/<kernel>/d; /<initrd>/d; s|</devices>|$disk&|" /etc/kemari/vm1.xml
-# Pacemaker reports a node as pending only if fencing is enabled. It never uses this device, and must not wait for a probe on n2.
-sed -i -f - /var/lib/pacemaker/cib/cib.xml <<'END'
-s|<nvpair id="port"|<nvpair id="force" name="force_stop" value="true"/>&|
-s|stonith-enabled|startup-fencing|
-s|<resources>|&<primitive id="device" class="stonith" type="fence_legacy"/>|
-s|<constraints/>|<constraints><rsc_location id="unused" rsc="device" node="n1" score="-INFINITY" resource-discovery="never"/></constraints>|
-s|</constraints>|<rsc_location id="unprobed" rsc="vm1-clone" node="n2" score="0" resource-discovery="never"/>&|
-END
+sed -i 's|<nvpair id="port"|<nvpair id="force" name="force_stop" value="true"/>&|' /var/lib/pacemaker/cib/cib.xml
 install -D /dev/stdin /var/lib/kemari/vm1/state.json <<'END'
 {"version": 2, "vm_uuid": "6f1c1d2e-3a4b-4c5d-8e6f-7a8b9c0d1e2f", "generation": 1, "owner": "n1", "role": "secondary",
  "sync": "solo", "boot_id": "earlier", "outdated_through": 0}
 END
 echo KEMARI_REPLICA_WAIT=5 >>/etc/default/pacemaker
 
-ip netns add n2
-ip link add to-n2 master br0 up type veth peer name eth0 netns n2
-ip -n n2 -batch - <<'END'
-link set lo up
-link set eth0 up
-address add 10.77.1.2/24 dev eth0
+# This directory comes first in the PATH of a service.
+install -D /dev/stdin /usr/local/sbin/crm_simulate <<'END'
+#!/bin/bash
+set -o pipefail
+/usr/sbin/crm_simulate "$@" | sed '/<node name="n2"/s/pending="false"/pending="true"/'
 END
-systemd-run --unit n2 --property NetworkNamespacePath=/run/netns/n2 \
-	--property 'TemporaryFileSystem=/run /dev/shm /var/lib/corosync' corosync -f
 
 # The package arrives while Pacemaker runs.
 rm /usr/lib/systemd/system/pacemaker.service.d/kemari.conf
@@ -48,7 +38,6 @@ systemctl daemon-reload
 systemctl start pacemaker
 bash packaging/install.sh >&2
 await is_promoted
-crm_mon --one-shot | sed 's/^/status=/'
 
 mark
 crashed=$(main_pid)
