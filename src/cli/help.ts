@@ -27,7 +27,7 @@ export function overview(groups: readonly CommandGroup[], commands: readonly Com
     '  kemari --version       Version number',
     '  man kemari             All commands',
     '  man ocf_kemari_vm      Resource parameters, actions and exit codes',
-    '  /usr/share/doc/kemari  Manual: see docs/README.md, docs/troubleshooting.md and docs/reference',
+    '  /usr/share/doc/kemari  Manual: docs/README.md and docs/troubleshooting.md',
     '',
   ].join('\n');
 }
