@@ -171,6 +171,7 @@ test('only the listed modules spawn processes', async () => {
     'actions/monitor/scripts.ts',
     'actions/monitor/stall-watch.ts',
     'actions/offline/state-process.ts',
+    'cli/adopt/session.ts',
     'cli/drill/ping.ts',
     'cli/guest/console.ts',
     'common/line-exchange.ts',

@@ -1,4 +1,5 @@
 import { actionCommands } from './commands/actions.js';
+import { adoptCommands } from './commands/adopt.js';
 import type { Command, CommandGroup } from './commands/command.js';
 import { diskCommands } from './commands/disks.js';
 import { drillCommand } from './commands/drill.js';
@@ -11,7 +12,7 @@ import { setupCommands } from './commands/setup.js';
 
 /** The operator commands, in the order of the help. */
 export const groups: readonly CommandGroup[] = [
-  { title: 'Set up a host or a VM', commands: setupCommands },
+  { title: 'Set up a host or a VM', commands: [...adoptCommands, ...setupCommands] },
   { title: 'Monitor the cluster', commands: monitoringCommands },
   { title: 'Control a guest', commands: [...guestCommands, drillCommand] },
   { title: 'Manage the disks', commands: [...driveCommands, ...diskCommands] },

@@ -89,11 +89,11 @@ export async function importDomain(options: ImportOptions): Promise<number> {
   return vm ? exitCode.ok : exitCode.arguments;
 }
 
-function section(title: string, lines: readonly string[]): string[] {
+export function section(title: string, lines: readonly string[]): string[] {
   return lines.length === 0 ? [] : [title, ...lines.map((line) => `  ${line}`)];
 }
 
-function formatNotices(file: string, notices: readonly Finding[], verbose: boolean): string[] {
+export function formatNotices(file: string, notices: readonly Finding[], verbose: boolean): string[] {
   const { visible, minor } = rankNotices(notices);
   if (verbose || minor.length === 0) return formatFindings(file, [...visible, ...minor]);
   const count = minor.length === 1 ? '1 minor notice is' : `${minor.length} minor notices are`;
@@ -102,7 +102,7 @@ function formatNotices(file: string, notices: readonly Finding[], verbose: boole
 }
 
 /** Reduces a name to the characters of a resource name. @returns undefined if none remain. */
-function safeName(name: string): string | undefined {
+export function safeName(name: string): string | undefined {
   const words = name
     .normalize('NFKD')
     .replaceAll(/\p{M}/gu, '')
@@ -111,7 +111,7 @@ function safeName(name: string): string | undefined {
 }
 
 /** A CIB id starts with a letter, but a domain name may start with a digit. */
-function resourceOf(name: string): string {
+export function resourceOf(name: string): string {
   return /^[A-Za-z]/.test(name) ? name : `vm-${name}`.slice(0, RESOURCE_MAX);
 }
 

@@ -15,6 +15,10 @@ export const limits = {
   /** One command of `kemari tune --apply`, or its wait for the quorum device's vote. pcs waits 60 s for a node. */
   tune_step_ms: 120_000,
   tune_poll_ms: 250,
+  /** The default of `kemari adopt --timeout`. */
+  adopt_ms: 300_000,
+  /** Adopt compares larger files by their size alone. */
+  adopt_digest_bytes: 128 * 1024 * 1024,
   /** The default of `kemari drill --timeout`. It includes the reboot of a fenced server. */
   drill_ms: 900_000,
   /** How long a drill waits for a recovery before it shows why a VM is not protected. */

@@ -32,7 +32,7 @@ function readLibvirtState({
 }
 
 /** Holds the digests of the last conversion's result and of its source. */
-function conversionRecord({ path }: Tpm): string {
+export function conversionRecord({ path }: Tpm): string {
   return `${path}.imported`;
 }
 

@@ -26,7 +26,7 @@ export async function inconsistentNodes({ paths }: ConfiguredVm): Promise<Readon
 }
 
 /** Whether any process of the resource may run on this node. */
-export async function isActiveHere({ paths }: ConfiguredVm): Promise<boolean> {
+export async function isActiveHere({ paths }: Pick<ConfiguredVm, 'paths'>): Promise<boolean> {
   if ((await findBackground(paths.deferred_start)).length > 0) return true;
   return wasStarted(paths) || (await findOrphans(paths)).length > 0 || wasStarted(paths);
 }

@@ -16,6 +16,8 @@ export interface Duplicate {
   readonly effect: string;
 }
 
+type DuplicateWarning = Finding & Pick<Duplicate, 'kind'>;
+
 interface KeyedVm {
   readonly vm: Vm;
   readonly disks: readonly KeyedDisk[];
@@ -89,11 +91,11 @@ export async function readClusterDomains(cluster: Element): Promise<(ResourceDom
  * Compares a domain with the cluster's VMs. Finds nothing on a host without a running cluster.
  * @param text the XML to which the line numbers refer
  */
-export async function warnOfDuplicates(vm: Vm, path: string, text: string): Promise<Finding[]> {
+export async function warnOfDuplicates(vm: Vm, path: string, text: string): Promise<DuplicateWarning[]> {
   const others = await cib().then(readClusterDomains, () => []);
   if (others.length === 0) return [];
   const [own, file, lines] = [await keyVm(vm), await resolvePath(path), text.toLowerCase().split('\n')];
-  const warnings: Finding[] = [];
+  const warnings: DuplicateWarning[] = [];
   for (const other of others) {
     const config = await resolvePath(other.config);
     const isDraft =
@@ -101,6 +103,7 @@ export async function warnOfDuplicates(vm: Vm, path: string, text: string): Prom
     if (config === file || isDraft) continue;
     for (const duplicate of duplicatesOf(own, other))
       warnings.push({
+        kind: duplicate.kind,
         line:
           Math.max(
             lines.findIndex((line) => line.includes(duplicate.value.toLowerCase())),

@@ -14,7 +14,7 @@ function describeGap({ total_ms, parts }: Gap): string {
   return `${seconds(total_ms).padStart(6)}  (${parts.map(({ name, ms }) => `${name} ${seconds(ms)}`).join(', ')})`;
 }
 
-function describeVm({ resource, now, tuned, with_witness }: VmForecast): string[] {
+export function describeVm({ resource, now, tuned, with_witness }: VmForecast): string[] {
   const rows = (node: keyof Gaps) => [
     `  Loss of the ${node}`,
     `    now             ${describeGap(now[node])}`,

@@ -453,6 +453,19 @@ export const LONG_SUITES: readonly Suite[] = [
     vitest: [scenarios('libvirt')],
   },
   {
+    name: 'adopt',
+    description: 'kemari adopt and kemari release with libvirtd and VirtualDomain, interrupted at each step',
+    packages: [
+      ...CLUSTER,
+      ...['libvirt-daemon', 'libvirt-daemon-driver-qemu', 'libvirt-clients', 'virtinst', 'ovmf'],
+      ...TPM,
+      ...['debootstrap', 'e2fsprogs', 'fdisk', 'dosfstools', 'mtools', 'openssh-client', 'openssh-server'],
+    ],
+    images: ['guest-libvirt'],
+    memory_mib: 3600,
+    vitest: [scenarios('adopt')],
+  },
+  {
     name: 'virsh',
     description: 'virsh, python3-libvirt, the Prometheus exporter and virt-manager of Debian 12 and 13',
     // test/scenarios/virsh/build-clients.sh installs the same clients on Debian 13.

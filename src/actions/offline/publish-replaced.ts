@@ -35,7 +35,8 @@ async function peerHasGuest({ resource }: ResourcePaths, me: string): Promise<bo
   });
 }
 
-async function findChangedImage(paths: ResourcePaths, env: Environment): Promise<string | undefined> {
+/** Names a replicated image that has changed since the engine closed it. */
+export async function findChangedImage(paths: ResourcePaths, env: Environment): Promise<string | undefined> {
   const values = readParameters(env);
   const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
   const replicated = replicatedDisks(vm, values);

@@ -48,6 +48,12 @@ export const internalCommands: readonly Command[] = [
     run: async (env) => (await import('../drill/relay.js')).relayDrill(env),
   },
   {
+    name: 'relay-survey',
+    summary: 'Answer the requests of kemari adopt and kemari release',
+    kind: 'internal',
+    run: async (env) => (await import('../adopt/relay.js')).relaySurvey(env),
+  },
+  {
     name: 'tell-disk',
     summary: 'Publish the persistent state of a stopped resource',
     kind: 'internal',

@@ -1,6 +1,31 @@
 import { FAULTS } from '../../selftest/checks.js';
 import type { Command } from './command.js';
 
+/** `kemari adopt` takes these too. */
+export const IMPORT_OPTIONS = [
+  {
+    name: 'bridge',
+    value: '[OLD=]NAME',
+    summary:
+      'Connect interfaces that have no bridge to bridge NAME. With OLD, connect only those on that network, bridge or device. Repeatable.',
+  },
+  {
+    name: 'drop',
+    value: 'KIND[,KIND]',
+    summary:
+      'Remove a feature, such as hostdev or tpm. Each refusal names its kind. A guest without its TPM loses the keys that are stored there. Repeatable.',
+  },
+] as const;
+
+export const IMPORT_SWITCHES = [
+  {
+    name: 'allow-qemu-commandline',
+    summary: 'Accept <qemu:commandline>, as allow_qemu_commandline=true does',
+  },
+  { name: 'force', summary: 'Overwrite an existing file. Your edits of that file are lost' },
+  { name: 'verbose', summary: 'Also list the minor notices' },
+] as const;
+
 /** Commands that prepare a host or a VM. */
 export const setupCommands: readonly Command[] = [
   {
@@ -118,28 +143,8 @@ export const setupCommands: readonly Command[] = [
       { name: 'file', required: true, summary: 'Output of virsh dumpxml, or - for standard input' },
       { name: 'output', required: false, summary: 'File to write (default: /etc/kemari/NAME.xml)' },
     ],
-    options: [
-      {
-        name: 'bridge',
-        value: '[OLD=]NAME',
-        summary:
-          'Connect interfaces that have no bridge to bridge NAME. With OLD, connect only those on that network, bridge or device. Repeatable.',
-      },
-      {
-        name: 'drop',
-        value: 'KIND[,KIND]',
-        summary:
-          'Remove a feature, such as hostdev or tpm. Each refusal names its kind. A guest without its TPM loses the keys that are stored there. Repeatable.',
-      },
-    ],
-    switches: [
-      {
-        name: 'allow-qemu-commandline',
-        summary: 'Accept <qemu:commandline>, as allow_qemu_commandline=true does',
-      },
-      { name: 'force', summary: 'Overwrite an existing file. Your edits of that file are lost' },
-      { name: 'verbose', summary: 'Also list the minor notices' },
-    ],
+    options: IMPORT_OPTIONS,
+    switches: IMPORT_SWITCHES,
     examples: [
       ['kemari import /etc/libvirt/qemu/db.xml', 'Write /etc/kemari/db.xml and print the next steps'],
       ['virsh dumpxml --inactive --security-info db | kemari import -', 'Read the domain from a pipe'],

@@ -1,0 +1,255 @@
+// `kemari adopt`
+import { setTimeout as sleep } from 'node:timers/promises';
+import { monotonic } from '../../common/clock.js';
+import { AgentError, messageOf, quote } from '../../common/error.js';
+import { limits } from '../../common/limits.js';
+import { pathsOf, type Environment } from '../../common/paths.js';
+import { diskModeOf } from '../../config/replicated-disks.js';
+import { nameOfSource } from '../../domain/disk-source.js';
+import { readOverview } from '../../monitoring/overview.js';
+import { failuresOf } from '../../pacemaker/cluster-status.js';
+import { valuesOf } from '../../pacemaker/parameter-texts.js';
+import { cib, clusterStatus } from '../../pacemaker/tools.js';
+import { describeVm } from '../../tune/describe.js';
+import { planTuning } from '../../tune/plan.js';
+import { formatFindings } from '../check-config.js';
+import { formatNotices, resourceOf, safeName, section } from '../import-domain.js';
+import { parseBridges, parseDrops } from '../import-options.js';
+import { collectTuneEvidence } from '../tune-evidence.js';
+import { observe, type AdoptRequest, type Observation } from './adopt-evidence.js';
+import { planAdoption, type AdoptPlan } from './plan-adopt.js';
+import type { DiskMode } from './plan-disks.js';
+import { returnToLibvirt } from './release.js';
+import { readSaved, type Origin } from './saved-definition.js';
+import { refuse, Session, type SessionOptions } from './session.js';
+import { describeStep, type Step } from './step.js';
+
+export interface AdoptOptions extends SessionOptions {
+  readonly name: string;
+  readonly disk_mode: string | undefined;
+  /** In seconds. */
+  readonly timeout: string | undefined;
+  /** The options of `kemari import`. */
+  readonly bridge: readonly string[];
+  readonly drop: readonly string[];
+  readonly qemu_commandline: boolean;
+  readonly force: boolean;
+  readonly verbose: boolean;
+}
+
+const UNPROTECTED = 2;
+
+export async function adopt(options: AdoptOptions, env: Environment): Promise<number> {
+  const answers = new Map<string, DiskMode>();
+  const request = requestOf(options, answers, env);
+  const { resource } = request;
+  const session = await Session.open('adopt', options, env, timeoutOf(options.timeout));
+  const existing = (await clusterStatus()).vms.find(({ id }) => id === resource);
+  let origin = (await readSaved(resource))?.origin;
+  let steps: readonly Step[] = [];
+  if (existing && (!origin || existing.disabled))
+    refuse({
+      reasons: [
+        `${resource} is already a Kemari resource: see kemari status ${resource}, or return it with kemari release ${resource}`,
+      ],
+    });
+  if (existing) session.say(`The resource ${resource} exists, so only the wait for its protection remains.`);
+  else {
+    const first = await requirePlan(session, request, answers);
+    steps = [first.plan.files, first.plan.checks, first.plan.leave, first.plan.create].flat();
+    origin = first.origin;
+    session.say(...describePlan(first, steps, options));
+    if (!options.dry_run) {
+      await session.confirm();
+      await handOver(session, request, answers, first.plan);
+    }
+  }
+  const constraints = origin?.virtual_domain?.constraints ?? [];
+  if (options.dry_run) {
+    session.report({ resource, result: 'planned', constraints, gap: null }, steps);
+    return 0;
+  }
+  // Only the run that the operator has confirmed may undo the adoption.
+  const isProtected = await awaitProtection(session, resource, !existing);
+  const gap = isProtected ? await describeGap(session, resource) : null;
+  if (!isProtected) session.say(`To return the VM to libvirt instead, run: kemari release ${resource}`);
+  session.say(...describeConstraints('Create the constraints again:', constraints));
+  session.report({ resource, result: isProtected ? 'protected' : 'unprotected', constraints, gap }, steps);
+  return isProtected ? 0 : UNPROTECTED;
+}
+
+function timeoutOf(seconds: string | undefined): number | undefined {
+  if (seconds === undefined) return undefined;
+  if (/^[1-9]\d{0,5}s?$/.test(seconds)) return Number.parseInt(seconds, 10) * 1000;
+  throw new AgentError('refused', `invalid --timeout "${quote(seconds)}": give seconds from 1 to 999999`);
+}
+
+function requestOf(
+  options: AdoptOptions,
+  answers: ReadonlyMap<string, DiskMode>,
+  env: Environment,
+): AdoptRequest {
+  const { name, bridge, drop, qemu_commandline, force } = options;
+  const { resource } = pathsOf(
+    /^[A-Za-z_][\w.-]*$/.test(name) ? name : resourceOf(safeName(name) ?? ''),
+    env,
+  );
+  const values = valuesOf(resource, { disk_mode: options.disk_mode ?? '' });
+  return {
+    ...{ name, resource },
+    choices: { allowed: { qemu_commandline }, bridges: parseBridges(bridge), drop: parseDrops(drop) },
+    import_options: [
+      ...bridge.flatMap((value) => ['--bridge', value]),
+      ...drop.flatMap((value) => ['--drop', value]),
+      ...(qemu_commandline ? ['--allow-qemu-commandline'] : []),
+      ...(force ? ['--force'] : []),
+    ],
+    chosen: (disk) => answers.get(disk) ?? diskModeOf(disk, values),
+  };
+}
+
+/** Asks for the mode of each disk that the nodes cannot identify, and adds it to `answers`. @throws AgentError */
+async function requirePlan(
+  session: Session,
+  request: AdoptRequest,
+  answers: Map<string, DiskMode>,
+): Promise<Observation & { readonly plan: AdoptPlan }> {
+  const observation = await observe(session, request);
+  for (;;) {
+    const plan = planAdoption(observation.evidence);
+    if (!('reasons' in plan)) return { ...observation, plan };
+    const [disk] = plan.unknown;
+    if (!disk || plan.reasons.length > 0) refuse(plan);
+    const what = `${disk.name} (${nameOfSource(disk.source)})`;
+    const answer = await session.ask(
+      `Is ${what} one shared disk, or a separate disk on each node? [shared/replicated]`,
+    );
+    if (answer !== 'shared' && answer !== 'replicated')
+      refuse({
+        reasons: [
+          `the nodes cannot tell whether they share ${what}: add --disk-mode ${disk.name}:shared, or ${disk.name}:replicated if each has its own`,
+        ],
+      });
+    answers.set(disk.name, answer);
+  }
+}
+
+function describePlan(
+  { evidence, imported, origin, plan }: Observation & { readonly plan: AdoptPlan },
+  steps: readonly Step[],
+  { name, verbose }: AdoptOptions,
+): string[] {
+  const constraints = origin.virtual_domain?.constraints ?? [];
+  const modes = [...plan.modes].map(([disk, mode]) => `${disk} is ${mode === 'auto' ? 'shared' : mode}`);
+  return [
+    ...section('Warnings:', formatFindings(name, imported.warnings)),
+    ...section('Changes:', formatFindings(name, imported.changes)),
+    ...section('Notices:', formatNotices(name, imported.notices, verbose)),
+    ...section('Disks:', modes),
+    ...describeConstraints('These constraints are deleted with the VirtualDomain resource:', constraints),
+    ...section(
+      `These steps protect ${evidence.resource}. A running guest reboots once.`,
+      steps.map(describeStep),
+    ),
+  ];
+}
+
+function describeConstraints(
+  title: string,
+  constraints: NonNullable<Origin['virtual_domain']>['constraints'],
+): string[] {
+  const none = '# no direct replacement: see "Constraints" in docs/migrating.md';
+  return section(
+    title,
+    constraints.flatMap(({ old, replacement }) => [`# ${old}`, replacement ?? none]),
+  );
+}
+
+/** Plans again before each stage that cannot simply be repeated, and checks that the stage before it has taken effect. */
+async function handOver(
+  session: Session,
+  request: AdoptRequest,
+  answers: Map<string, DiskMode>,
+  confirmed: AdoptPlan,
+): Promise<void> {
+  const after = async (stage: 'files' | 'leave') => {
+    const { plan } = await requirePlan(session, request, answers);
+    const [step] = plan[stage];
+    if (!step) return plan;
+    throw new AgentError('refused', `a step is needed again (${describeStep(step)}): repeat the command`);
+  };
+  await session.run(confirmed.files);
+  const plan = await after('files');
+  await session.run(plan.checks);
+  try {
+    await session.run(plan.leave);
+    await session.run((await after('leave')).create);
+  } catch (error) {
+    await giveUp(session, request.resource, messageOf(error));
+  }
+}
+
+/** @throws AgentError always */
+async function giveUp(session: Session, resource: string, reason: string): Promise<never> {
+  session.say(`The adoption has failed (${reason}).`, `Returning ${resource} to libvirt.`);
+  const outcome = await returnToLibvirt(session, resource).then(
+    () => `libvirt has ${resource} again`,
+    (error: unknown) =>
+      `The return to libvirt failed too (${messageOf(error)}). Continue it with kemari release ${resource}`,
+  );
+  throw new AgentError('refused', `${reason}. ${outcome}`);
+}
+
+/**
+ * The time of an initial sync does not count towards the timeout, because it depends on the size of the disks.
+ * @returns false if the guest is not protected in time
+ */
+async function awaitProtection(session: Session, resource: string, mayGiveUp: boolean): Promise<boolean> {
+  let [deadline, shown, hasBooted] = [monotonic() + session.timeout_ms, '', false];
+  for (;;) {
+    await sleep(limits.tick_ms);
+    const { cluster, vms } = await readOverview(session.env, resource);
+    const { state = 'unknown', reason, next_step, primary } = vms[0]?.protection ?? {};
+    const line = `${resource}: ${state}${reason ? `: ${reason}` : ''}`;
+    if (line !== shown) session.say(line);
+    if (state === 'protected') return true;
+    shown = line;
+    const isRunning = typeof primary === 'string';
+    if (state === 'syncing' || (isRunning && !hasBooted)) deadline = monotonic() + session.timeout_ms;
+    hasBooted ||= isRunning;
+    const isLate = monotonic() >= deadline;
+    const failure =
+      typeof cluster === 'string'
+        ? undefined
+        : failuresOf(cluster, resource).find(({ node }) => node === session.me);
+    if (mayGiveUp && !hasBooted && (failure ?? isLate))
+      await giveUp(
+        session,
+        resource,
+        `Kemari failed to boot the guest: ${failure?.summary ?? reason ?? state}`,
+      );
+    if (!isLate) continue;
+    session.say(
+      `Kemari has ${resource}, but does not protect it yet. Next step: ${next_step ?? 'kemari status'}`,
+    );
+    return false;
+  }
+}
+
+/** The VM is protected, so an error here must not fail the command. */
+async function describeGap(session: Session, resource: string): Promise<object | null> {
+  try {
+    const { vms, changes, advice } = planTuning(await collectTuneEvidence(await cib()), undefined, false);
+    const forecast = vms.find((vm) => vm.resource === resource);
+    if (!forecast) return null;
+    const hints = [
+      ...changes.map(({ summary }) => summary),
+      ...advice.map(({ reason }) => `Note: ${reason}`),
+    ];
+    session.say(...describeVm(forecast), ...section('To shorten the gap, see kemari tune:', hints));
+    return forecast;
+  } catch (error) {
+    session.say(`Failed to predict the gap (${messageOf(error)}): run kemari tune`);
+    return null;
+  }
+}

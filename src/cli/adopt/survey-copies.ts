@@ -1,0 +1,56 @@
+// Reads what this node holds of a VM. The resource may already be deleted.
+import { existsSync } from 'node:fs';
+import { findChangedImage } from '../../actions/offline/publish-replaced.js';
+import type { ResourcePaths } from '../../common/paths.js';
+import { locateStores } from '../../config/device-store.js';
+import { readVm } from '../../config/read-config.js';
+import { isBlank, replicatedDisks } from '../../config/replicated-disks.js';
+import { conversionRecord } from '../../config/tpm-file.js';
+import { nameOfSource } from '../../domain/disk-source.js';
+import { valuesOf, withTexts, type ParameterTexts } from '../../pacemaker/parameter-texts.js';
+import { vmResources } from '../../pacemaker/resources.js';
+import { cibConfiguration } from '../../pacemaker/tools.js';
+import { BITMAP_SUFFIX, disksWithFile, hasInconsistentDisk } from '../../state/bitmap-file.js';
+import { findReplacedDisk } from '../../state/disk-lineage.js';
+import { isRestoreIncomplete } from '../../state/restore-marker.js';
+import { readSettingsRecord } from '../../state/settings-record.js';
+import type { CopiesReport } from './report.js';
+import { savedPath } from './saved-definition.js';
+
+/** The parameters with which the VM last ran on this node. They decide where its data is. */
+export async function lastParameters({ resource, state_dir }: ResourcePaths): Promise<ParameterTexts> {
+  const record = await readSettingsRecord(state_dir);
+  if (record) return record.values;
+  const configured = vmResources(await cibConfiguration()).find(({ id }) => id === resource);
+  return Object.fromEntries(configured?.parameters ?? []);
+}
+
+export async function surveyCopies(paths: ResourcePaths): Promise<CopiesReport> {
+  const { resource, state_dir } = paths;
+  const texts = await lastParameters(paths);
+  const values = valuesOf(resource, texts);
+  const vm = existsSync(values.config) ? await readVm(values.config, { qemu_commandline: true }) : undefined;
+  const replicated = vm ? replicatedDisks(vm, values) : new Set<string>();
+  const written: string[] = [];
+  for (const disk of vm?.disks.filter(({ name }) => replicated.has(name)) ?? []) {
+    const isMissing = disk.source.kind === 'local' && !existsSync(disk.source.path);
+    if (!isMissing && !(await isBlank(disk).catch(() => false))) written.push(nameOfSource(disk.source));
+  }
+  const stores = (vm ? await locateStores(vm, values) : []).filter(({ mode }) => mode === 'replicated');
+  const files = stores.map((store) => (store.name === 'tpm' ? store.libvirt_directory : store.path));
+  const env = withTexts({ OCF_RESOURCE_INSTANCE: resource }, texts);
+  const changed =
+    written.length > 0
+      ? ((await findReplacedDisk(paths)) ?? (await findChangedImage(paths, env)))
+      : undefined;
+  const tpm = vm?.tpm ? [vm.tpm.path, conversionRecord(vm.tpm)] : [];
+  return {
+    is_replicated: replicated.size + stores.length + (await disksWithFile(paths, BITMAP_SUFFIX)).length > 0,
+    has_disk_data: written.length > 0,
+    paths: [...written, ...files.filter((path) => existsSync(path))],
+    is_inconsistent: await hasInconsistentDisk(paths),
+    is_restoring: isRestoreIncomplete(paths),
+    changed_disk: changed ?? null,
+    records: [...tpm, state_dir, savedPath(resource)].filter((path) => existsSync(path)),
+  };
+}

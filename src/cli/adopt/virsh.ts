@@ -1,0 +1,69 @@
+// Queries this node's libvirt daemon, and builds the virsh commands of a plan.
+import { existsSync } from 'node:fs';
+import { AgentError, messageOf } from '../../common/error.js';
+import { limits } from '../../common/limits.js';
+import { findDefinedDomain } from '../../host/libvirt.js';
+import { tool } from '../../pacemaker/tools.js';
+import type { LibvirtDomain } from './report.js';
+
+/** The default URI may lead to Kemari's own libvirt server. */
+export const VIRSH = ['virsh', '-c', 'qemu:///system'] as const;
+
+export interface DomainId {
+  readonly name: string;
+  readonly uuid: string;
+}
+
+/** virsh takes a number for the id of a running domain, and a leading hyphen for an option. Pure. */
+export function referenceTo({ name, uuid }: DomainId): string {
+  return /^[A-Za-z_]/.test(name) ? name : uuid;
+}
+
+/** @throws AgentError unavailable */
+export function virsh(...args: readonly string[]): Promise<string> {
+  return tool('env', ['LC_ALL=C', ...VIRSH, '--quiet', ...args], limits.cib_bytes, limits.action_ms).catch(
+    (error: unknown) => {
+      const cause = messageOf(error).replace(/^env failed: |; Command failed.*/gs, '');
+      const message = `virsh ${args[0] ?? ''} failed: check that libvirt is installed and running (${cause})`;
+      throw new AgentError('unavailable', message, { cause: error });
+    },
+  );
+}
+
+async function listUuids(...filters: readonly string[]): Promise<string[]> {
+  return (await virsh('list', '--all', '--uuid', ...filters)).split(/\s+/).filter((uuid) => uuid !== '');
+}
+
+/** @returns undefined if libvirt has no domain of exactly this name. @throws AgentError unavailable */
+export async function dumpDomain(name: string): Promise<string | undefined> {
+  const rows = (await virsh('list', '--all', '--uuid', '--name')).split('\n');
+  const [, uuid] = rows.map((row) => /^(\S+) +(.*?) *$/.exec(row)).find((row) => row?.[2] === name) ?? [];
+  if (uuid === undefined) return undefined;
+  return `${(await virsh('dumpxml', '--inactive', '--security-info', uuid)).trim()}\n`;
+}
+
+const ATTACHMENTS = ['managed-save', 'snapshot', 'checkpoint'] as const;
+
+/**
+ * Looks the domain up by its UUID. A node needs no libvirt, unless libvirt's files show that it has the domain.
+ * @throws AgentError unavailable
+ */
+export async function readDomainState(id: DomainId): Promise<LibvirtDomain | null> {
+  const uuids = await listUuids().catch(async (error: unknown): Promise<string[]> => {
+    if (existsSync(`/run/libvirt/qemu/${id.name}.pid`) || (await findDefinedDomain('/', id))) throw error;
+    return [];
+  });
+  if (!uuids.includes(id.uuid)) return null;
+  const [info, lists] = await Promise.all([
+    virsh('dominfo', id.uuid),
+    Promise.all(ATTACHMENTS.map((kind) => listUuids(`--with-${kind}`))),
+  ]);
+  const field = (name: string) => new RegExp(`^${name}: *(.*)$`, 'm').exec(info)?.[1] ?? '';
+  return {
+    name: field('Name'),
+    state: field('State'),
+    is_persistent: field('Persistent') === 'yes',
+    autostarts: field('Autostart') === 'enable',
+    attachments: ATTACHMENTS.filter((_, index) => lists[index]?.includes(id.uuid)),
+  };
+}

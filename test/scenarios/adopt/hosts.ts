@@ -1,0 +1,72 @@
+// A test cluster whose nodes run libvirtd and reach each other with ssh.
+import { afterAll, beforeEach, expect, onTestFailed } from 'vitest';
+import { writeStory } from '../../chaos/timeline.js';
+import { SYNC_KEY } from '../../lab/kemari/install.js';
+import type { Lab } from '../../lab/lab.js';
+import { startLibvirtd } from '../../lab/libvirt.js';
+import type { ExecResult } from '../../lab/place.js';
+import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
+
+const COMMAND = { timeout_ms: 600_000 };
+const KEY = '/srv/id_ed25519';
+
+/** The nodes share /root with the machine that runs the test, so root gets another home. */
+const START_SSHD = String.raw`sed -i -E 's#^(root(:[^:]*){4}):[^:]*#\1:/var/home#' /etc/passwd
+install -d -m 700 /var/home /var/home/.ssh
+install -m 600 ${KEY} /var/home/.ssh/
+install -m 600 ${KEY}.pub /var/home/.ssh/authorized_keys
+printf '%s\n' 'StrictHostKeyChecking accept-new' 'BatchMode yes' 'LogLevel ERROR' >/var/home/.ssh/config
+mkdir -p /run/sshd
+/usr/sbin/sshd -f /dev/null -h ${KEY} -o PasswordAuthentication=no`;
+
+/** The nodes have no sync key yet. */
+export async function startHosts(): Promise<ProtectedGuest> {
+  const guest = await ProtectedGuest.hosts({ token_ms: 3000 });
+  const { lab } = guest;
+  await lab.node('n1').run(['ssh-keygen', '-q', '-t', 'ed25519', '-N', '', '-f', KEY]);
+  for (const node of lab.nodes) {
+    await lab.node(node).run(['bash', '-ec', `rm ${SYNC_KEY}\n${START_SSHD}`]);
+    await startLibvirtd(lab.node(node));
+  }
+  return guest;
+}
+
+/** Stops the cluster after the last test. The tests are consecutive steps, so a failure skips the rest. */
+export function useConsecutiveSteps(lab: () => Lab): void {
+  let failed = false;
+  afterAll(() => lab().down());
+  beforeEach(({ skip }) => {
+    skip(failed, 'an earlier step failed');
+    const started_ms = Date.now();
+    onTestFailed(async ({ task }) => {
+      failed = true;
+      const file = await writeStory(lab(), task.fullTestName, started_ms, task.result?.errors?.[0]);
+      console.error(`the merged logs of the nodes are in ${file}`);
+    });
+  });
+}
+
+/** Runs a shell command, and logs its output. */
+export async function shell(lab: Lab, node: string, line: string): Promise<ExecResult> {
+  const result = await lab.exec(node, ['bash', '-c', line], COMMAND);
+  console.log([`${node}# ${line}`, result.stderr, result.stdout].filter(Boolean).join('\n'));
+  return result;
+}
+
+/** Like `shell`, for a command that must succeed. Returns its standard output. */
+export async function succeed(lab: Lab, node: string, line: string): Promise<string> {
+  const { exit_code, stdout, stderr } = await shell(lab, node, line);
+  expect(exit_code, stderr).toBe(0);
+  return stdout;
+}
+
+/** Who could start the guest: `kemari`, and each node whose libvirt has the domain. */
+export async function owners(lab: Lab): Promise<string[]> {
+  const cib = await lab.node('n1').run(['cibadmin', '--query', '--scope', 'resources']);
+  const found = cib.includes('provider="kemari"') ? ['kemari'] : [];
+  for (const node of lab.nodes) {
+    const names = await lab.node(node).run(['virsh', '-c', 'qemu:///system', 'list', '--all', '--name']);
+    if (names.split('\n').includes(RESOURCE)) found.push(node);
+  }
+  return found;
+}
