@@ -1,16 +1,27 @@
 # Prometheus alert rules for `kemari metrics`. Every node reports the state of every VM, so the rules aggregate by VM.
-# If one Prometheus server watches several clusters, add their distinguishing label to each "by" clause.
+# If one Prometheus server watches several clusters, add their distinguishing label to each "by" and "on" clause.
 groups:
   - name: kemari
     rules:
       - alert: KemariUnprotected
-        expr: max by (vm) (kemari_vm_protected == bool 0 unless on (instance, vm) kemari_vm_state{state="stopped"} == 1) == 1
+        expr: >-
+          max by (vm) (kemari_vm_protected == bool 0 unless on (instance, vm) kemari_vm_state{state="stopped"} == 1) == 1
+          unless on (vm) kemari_vm_protection_off == 1
         for: 1m
         labels:
           severity: warning
         annotations:
           summary: VM {{ $labels.vm }} is not protected
           description: Run "kemari status {{ $labels.vm }}" on a cluster node for the reason and the next step.
+
+      - alert: KemariProtectionOff
+        expr: max by (vm) (kemari_vm_protection_off) == 1
+        for: 1m
+        labels:
+          severity: info
+        annotations:
+          summary: The protection of VM {{ $labels.vm }} is turned off
+          description: A failure of its host would end the guest. To protect it, run "pcs resource update {{ $labels.vm }} protect=true".
 
       - alert: KemariNotArmed
         expr: max by (vm) (kemari_vm_witness_armed == bool 0 and on (instance, vm) kemari_vm_protected == 1) == 1

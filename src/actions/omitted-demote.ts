@@ -16,6 +16,7 @@ import { keepsInstance } from '../pacemaker/workarounds/next-transition.js';
 import { recordPromoted } from '../pacemaker/workarounds/stale-monitor.js';
 import { cib } from '../pacemaker/tools.js';
 import { readProcessRecord } from '../state/process-record.js';
+import { valuesInEffect } from '../supervisor/cluster/values-in-effect.js';
 import { contextOf } from './context.js';
 import { requestDemote } from './demote.js';
 
@@ -37,7 +38,9 @@ export async function demoteBeforeStop(
     if (!lacksDemote && typeof (await readProcessRecord(paths)).ahead_since !== 'number') return;
     const { state, peer } = await withEngine(paths.engine_socket, (engine) => engine.status());
     const hasTarget = state === 'protected' || (lacksDemote && (state === 'syncing' || state === 'frozen'));
-    if (hasTarget && peer.node && (await keepsInstance(paths.resource, peer.node, query_ms)))
+    // With protect=false, the demote looks for a target itself.
+    const isOff = lacksDemote && state === 'solo' && !(await valuesInEffect(paths, 'protect')).protect;
+    if (isOff || (hasTarget && peer.node && (await keepsInstance(paths.resource, peer.node, query_ms))))
       await requestDemote(env, paths, deadline);
   } catch (error) {
     writeAll(

@@ -12,6 +12,7 @@ import { runsGuest, type EngineState } from '../engine/messages.js';
 import { localResources } from '../monitoring/local-instance.js';
 import { simulate, type Simulation } from '../pacemaker/simulate.js';
 import { readLaunch } from '../state/launch.js';
+import { askSupervisor } from '../supervisor/client/client.js';
 
 const WAIT_VARIABLE = 'KEMARI_REPLICA_WAIT';
 
@@ -46,8 +47,12 @@ export async function awaitReplicas(env: Environment): Promise<number> {
   const [began, wait_ms] = [monotonic(), waitOf(env)];
   let takerAt = began;
   let shown = '';
+  const leaving = new Set<string>();
   for (;;) {
     const waits = await readWaits(env);
+    // A guest that already has its replica must keep it while the others get theirs.
+    for (const resource of waits.keys()) leaving.add(resource);
+    await Promise.all([...leaving].map((resource) => requestReplica(resource, env)));
     if (waits.size === 0) break;
     if ([...waits.values()].includes('peer')) takerAt = monotonic();
     const names = [...waits.keys()].join(', ');
@@ -61,6 +66,12 @@ export async function awaitReplicas(env: Environment): Promise<number> {
   }
   if (shown !== '') say('no guest waits for a replica; stopping Pacemaker');
   return 0;
+}
+
+/** Suspends protect=false. A supervisor of release 0.6.0 has no such parameter, and closes the connection. */
+async function requestReplica(resource: string, env: Environment): Promise<void> {
+  const { supervisor_socket } = pathsOf(resource, env);
+  await askSupervisor(supervisor_socket, { command: 'want-replica' }, limits.ping_ms).catch(() => undefined);
 }
 
 /** Pacemaker's unit discards the standard error. */

@@ -168,8 +168,11 @@ export const limits = {
   delay_share: 0.2,
   delay_periods: 3,
   delay_period_ms: 4_000,
-  /** Time until `max_delay` tries again to give up a replica that the cluster could not outdate. */
+  /** Time until `max_delay` or protect=false tries again to give up a replica that the cluster could not outdate. */
   avoid_retry_ms: 600_000,
+  /** With protect=false: how long a demote waits for a sync link, and how long a request for a replica lasts. */
+  demote_connect_ms: 10_000,
+  replica_request_ms: 60_000,
   /** After guest disk I/O has stalled this long, the primary sends no outdate request. */
   disk_stall_ms: 1_000,
   /** A write of state.json that takes longer counts as failed until it is done. */

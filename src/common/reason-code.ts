@@ -14,6 +14,7 @@ export const reasonCodes = [
   'network-missing',
   'network-recovering',
   'peer-avoided',
+  'protection-off',
   'failover-journal',
   // These identify hazards.
   'link-loss',

@@ -47,6 +47,8 @@ export interface Verdict {
   readonly next_step: string | null;
   /** Present if the shared disks lack the writes of a failover journal, or may lack them. */
   readonly incomplete_disks?: true;
+  /** Present if the guest is unprotected only because of protect=false. */
+  readonly turned_off?: true;
   /** Absent without the parameter `witness`. */
   readonly witness?: WitnessStatus;
 }
@@ -107,6 +109,8 @@ function assessPrimary(
         `kemari status ${resource} --wait`,
       );
     case 'unprotected': {
+      if (loss?.cause?.code === 'protection-off' && remedy !== undefined)
+        return { ...advise(reason, remedy), turned_off: true };
       const checkLink = `check the sync link, and that the other node's firewall admits the sync port (kemari doctor on ${node} tests both); ${node} retries automatically (see docs/reference/messages.md)`;
       // A guest on a failover journal gets no replica in any case.
       const missing = loss?.cause?.code === 'failover-journal' ? undefined : missingSecondary(evidence, node);

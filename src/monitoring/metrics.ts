@@ -99,6 +99,7 @@ export async function formatMetrics({ cluster, vms }: Overview): Promise<string>
 
   gauge('cluster_up', 'Whether Pacemaker answered on this node').set(Number(typeof cluster !== 'string'));
   const isProtected = gauge('vm_protected', 'Whether the VM survives the loss of its primary', 'vm');
+  const isOff = gauge('vm_protection_off', 'Whether the VM is unprotected because of protect=false', 'vm');
   const state = gauge('vm_state', 'State of the VM in the cluster; 1 for the current state', 'vm', 'state');
   const since = gauge('vm_since_timestamp_seconds', 'When protection began or was lost', 'vm');
   const isUp = gauge('engine_up', 'Whether an engine of the VM answers on this node', 'vm');
@@ -129,6 +130,7 @@ export async function formatMetrics({ cluster, vms }: Overview): Promise<string>
       else delay.set(labels, delay_ms / 1000);
     }
     isProtected.set({ vm }, Number(protection.protected));
+    isOff.set({ vm }, Number(protection.turned_off === true));
     for (const name of vmStates) state.set({ vm, state: name }, Number(name === protection.state));
     if (protection.since_ms !== null) since.set({ vm }, Math.floor(protection.since_ms / 1000));
     isUp.set({ vm }, Number(local.engine !== undefined));

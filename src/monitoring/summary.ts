@@ -5,9 +5,10 @@ import { formatTimestamp } from '../supervisor/model/status-attribute.js';
 import type { Protection, VmOverview } from './overview.js';
 
 /** For example `vm1: NOT PROTECTED (frozen) since 2026-01-02 03:04:05Z`. */
-export function headline(resource: string, { state, since_ms }: Protection): string {
+export function headline(resource: string, { state, since_ms, turned_off }: Protection): string {
   const isPlain = state === 'protected' || state === 'stopped';
-  const label = isPlain ? state : `NOT PROTECTED${state === 'unprotected' ? '' : ` (${state})`}`;
+  const kind = turned_off ? 'turned off' : state;
+  const label = isPlain ? state : `NOT PROTECTED${kind === 'unprotected' ? '' : ` (${kind})`}`;
   return `${resource}: ${label}${since_ms === null ? '' : ` since ${formatTimestamp(since_ms)}`}`;
 }
 

@@ -114,6 +114,15 @@ shows which one is in use, and why. The parameter transport still decides about 
     long: `Path of the key that "kemari keygen" created. The file must be identical on every node and accessible only
 to root.`,
   }),
+  protect: parameter({
+    group: 'failover',
+    kind: flag,
+    fallback: 'true',
+    short: 'Keep a replica of the guest',
+    long: `If false, the guest keeps running without checkpoints and without a replica. A failure of its host then ends the
+guest, so "kemari status --check" fails. Pacemaker refuses to move the guest. A standby of its node first builds a
+replica, which must be complete within the demote timeout. Setting true protects the running guest again.`,
+  }),
   witness: parameter({
     group: 'failover',
     kind: witnessHosts,

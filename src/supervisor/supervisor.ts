@@ -56,7 +56,7 @@ export class Supervisor {
     this.#avoider = new PeerAvoider(parts, state);
     this.#settings = new SettingsReconciler(parts, state, witness);
     this.#promoter = new Promoter(parts, state, coordinator, witness);
-    this.#demoter = new Demoter(parts, state, coordinator);
+    this.#demoter = new Demoter(parts, state, coordinator, this.#settings);
     this.#stopper = new Stopper(parts, state, coordinator, witness);
     this.sigterm = new SigtermWatch(parts, state, coordinator, this.#stopper);
     const socket = async () => (await readSpec(paths)).machine.guest_agent?.socket;
@@ -158,6 +158,9 @@ export class Supervisor {
       case 'host':
         this.#reporter.noteHost(request.trouble);
         break;
+      case 'want-replica':
+        this.#parts.store.update({ replica_wanted_until: now + limits.replica_request_ms });
+        break;
       case 'apply-parameters':
         return { rejection: (await this.#settings.applyParameters()) ?? null };
       case 'unheeded':
@@ -248,6 +251,7 @@ export class Supervisor {
       is_demoted: local.isDemoted,
       sync: stateStore.durable?.sync,
       is_cib_held: store.isCibHeld,
+      is_protection_off: this.#state.isProtectionOff,
       report_due: cleanup.isReportDue,
       unheeded: this.#settings.unheeded,
       failure: store.model.failure?.message ?? statusError,

@@ -271,6 +271,7 @@ const REMEDIES: Record<ReasonCode, readonly [condition: keyof typeof REPORTS, no
     'network-missing': ['unready', '', /^repair this on n2$/],
     'network-recovering': ['unready', '', /^kemari status vm1 --wait$/],
     'peer-avoided': ['unprotected', ':n2', /^repair n2 .*pcs resource update vm1 max_delay=0$/],
+    'protection-off': ['unprotected', '', /pcs resource update vm1 protect=true$/],
     'failover-journal': ['unprotected', '', /^keep n1 running; if the fencing has failed/],
     'link-loss': ['unhealthy', ':n2', /cables.*sync link to n2$/],
     'link-bandwidth': ['unhealthy', ':n2', /speed.*sync link to n2$/],
@@ -294,6 +295,13 @@ test.each([
 ] as const)('%s has the generic remedy if the code is missing or unknown', (name, remedy) => {
   for (const cause of [undefined, 'moon-phase:n2'])
     expect(protection(cluster(), REPORTS[name]('No space left on device', cause)).next_step).toMatch(remedy);
+});
+
+test('only a guest that runs without a replica because of protect=false counts as turned off', () => {
+  const of = (name: keyof typeof REPORTS, code: string) => protection(cluster(), REPORTS[name]('why', code));
+  expect(of('unprotected', 'protection-off')).toMatchObject({ protected: false, turned_off: true });
+  expect(of('unprotected', 'peer-unreachable:n2').turned_off).toBeUndefined();
+  expect(of('unhealthy', 'guest-unreachable').turned_off).toBeUndefined();
 });
 
 test('the cause replaces "Simulated failure"', () => {

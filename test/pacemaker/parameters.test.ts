@@ -30,6 +30,7 @@ test('missing and empty parameters use their defaults', () => {
     ack_timeout: 3_000_000,
     freeze_timeout: 60_000_000,
     max_delay: 0,
+    protect: true,
     failover_while_busy: true,
     disk_mode: 'auto',
     flush: 'strict',

@@ -419,7 +419,8 @@ export const LONG_SUITES: readonly Suite[] = [
   },
   {
     name: 'life-cycle',
-    description: 'Removing, renaming, copying and redeploying a VM, as the manual describes',
+    description:
+      'Removing, renaming, copying and redeploying a VM, and protect=false, as the manual describes',
     packages: [...CLUSTER, 'qemu-utils'],
     vitest: [scenarios('life-cycle')],
     ships_manual: true,

@@ -10,7 +10,7 @@ type Command =
       readonly command:
         'ping' | 'apply-parameters' | 'force-boot' | 'discard-replica' | 'fencing' | 'freeze' | 'thaw';
     }
-  | { readonly command: 'clear-mismatches' }
+  | { readonly command: 'clear-mismatches' | 'want-replica' }
   | { readonly command: 'status'; readonly probe?: boolean }
   | { readonly command: 'disarm'; readonly force: boolean }
   | { readonly command: 'stop'; readonly shutdown_ms: number; readonly shutdown_mode?: ShutdownMode }

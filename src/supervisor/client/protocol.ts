@@ -52,6 +52,8 @@ export const supervisorRequest = v.variant('command', [
     command: v.literal('host'),
     trouble: v.nullable(v.pipe(v.string(), v.maxLength(limits.health_message_characters))),
   }),
+  /** Suspends protect=false for a limited time, because the guest is about to leave this node. */
+  v.strictObject({ ...envelope, command: v.literal('want-replica') }),
   /** Applies the recorded parameters. Returns a `rejection` if a value is not in effect. */
   v.strictObject({ ...envelope, command: v.literal('apply-parameters') }),
   /** From an agent of release 0.2.0 or earlier: reports why a parameter change could not be applied. */

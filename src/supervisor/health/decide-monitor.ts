@@ -30,6 +30,8 @@ export interface MonitorEvidence {
   readonly report_due?: boolean;
   /** A degraded result would abort a transition that promotes other VMs. */
   readonly is_cib_held?: boolean;
+  /** With protect=false, a missing replica is no fault. */
+  readonly is_protection_off?: boolean;
   /** Why the last parameter change could not be applied. */
   readonly unheeded?: string | undefined;
   readonly failure: string | undefined;
@@ -104,6 +106,7 @@ function baseVerdict(evidence: MonitorEvidence): MonitorVerdict {
   }
   if (evidence.promotion_pending === true && engine.role === 'primary' && engine.state !== 'ended')
     return plain(exitCode.ok, 'the guest runs here: the cluster has yet to promote this node');
+  if (engine.state === 'solo' && evidence.is_protection_off) return plain(exitCode.promoted);
   if (runsGuest(engine.state)) return primaryVerdict(engine.state, engine, evidence.resource);
   switch (engine.state) {
     case 'ended':

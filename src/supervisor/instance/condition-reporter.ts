@@ -51,13 +51,16 @@ export class ConditionReporter {
 
   /** Updates the condition from an engine status and logs a change. */
   see(engine: EngineStatus): void {
-    const { health, replica, network } = this.#state;
+    const { health, replica, network, isProtectionOff: is_protection_off } = this.#state;
     const network_problem = network.problem(engine) ?? undefined;
     const guest_problem = network_problem ?? health.view(engine).sick ?? this.#agent?.problem;
     const unmet =
       replica.problem === undefined ? undefined : { reason: replica.problem, cause: replica.cause };
     const replica_problem = this.#parts.stateStore.failure?.message ?? unmet ?? network_problem;
-    this.#history.see(conditionOf({ engine, guest_problem, replica_problem }), wallClock());
+    this.#history.see(
+      conditionOf({ engine, guest_problem, replica_problem, is_protection_off }),
+      wallClock(),
+    );
     // The reason code goes first, because a reader queries it after the protection attribute.
     this.#parts.store.update({ cause: formatCause(this.condition?.cause) });
     const { current } = this.#history;

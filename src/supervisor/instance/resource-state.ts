@@ -1,5 +1,5 @@
 import { AgentError, messageOf, toAgentError } from '../../common/error.js';
-import { wallClock } from '../../common/clock.js';
+import { monotonic, wallClock } from '../../common/clock.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { readSpec } from '../../state/launch.js';
 import { markEmpty } from '../../state/pending-changes.js';
@@ -21,6 +21,7 @@ import { limits } from '../../common/limits.js';
 import { currentStores } from '../../fencing/promotion/device-stores.js';
 import type { Phase } from '../model/status-attribute.js';
 import { frozenSince, type Model } from '../model/model.js';
+import { isProtectionOff } from '../model/protection-switch.js';
 
 /**
  * Observes the instance for the model. Changes run on the queue, except that an engine failure
@@ -56,6 +57,22 @@ export class ResourceState {
 
   get #phase(): Phase {
     return this.#parts.store.model.phase;
+  }
+
+  /** This host has a problem, so the guest may need its replica soon. */
+  get needsReplica(): boolean {
+    const [{ store, stateStore }, engine] = [this.#parts, this.local.seen];
+    return (
+      typeof store.model.host_warning === 'string' ||
+      this.replica.problem !== undefined ||
+      (engine !== undefined && this.network.problem(engine) !== null) ||
+      !stateStore.writable
+    );
+  }
+
+  /** See `protection-switch.ts`. */
+  get isProtectionOff(): boolean {
+    return isProtectionOff(this.#parts.store.model, this.needsReplica, monotonic());
   }
 
   /** Queues a task behind the current operation, unless that is a demote, which may be waiting for the task. */

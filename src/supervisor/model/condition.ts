@@ -40,7 +40,13 @@ export interface ConditionEvidence {
   readonly guest_problem?: Problem | string | undefined;
   /** Why this node could not be promoted although it has a replica. */
   readonly replica_problem?: Problem | string | undefined;
+  readonly is_protection_off?: boolean;
 }
+
+const TURNED_OFF: Problem = {
+  reason: 'protect=false is set, so the guest cannot fail over or be moved',
+  cause: { code: 'protection-off' },
+};
 
 /** Returns undefined if no guest runs here and nothing is wrong with the replica. Pure. */
 export function conditionOf(evidence: ConditionEvidence): Condition | undefined {
@@ -49,10 +55,11 @@ export function conditionOf(evidence: ConditionEvidence): Condition | undefined 
   if (state === 'in-sync' && replica_problem !== undefined)
     return { name: 'unready', ...asProblem(replica_problem) };
   if (!runsGuest(state)) return undefined;
+  const off = state === 'solo' && evidence.is_protection_off ? TURNED_OFF : undefined;
   return deriveProtection(state, {
     crashed: crash === null ? undefined : crashReason(crash),
     unhealthy: journalProblem(engine) ?? diskProblem(engine) ?? linkProblem(engine) ?? guest_problem,
-    replication: journalWait(engine) ?? avoidance(engine) ?? errorOf(engine, 'replication'),
+    replication: journalWait(engine) ?? off ?? avoidance(engine) ?? errorOf(engine, 'replication'),
   });
 }
 

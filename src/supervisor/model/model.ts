@@ -49,8 +49,11 @@ export interface Model {
   readonly own_constraint?: FencingConstraint | undefined;
   /** The value of `max_delay` in effect. */
   readonly max_delay_ms?: number;
-  /** The value of that parameter in effect. */
+  /** The values of these parameters in effect. */
   readonly failover_while_busy?: boolean;
+  readonly protect?: boolean;
+  /** The guest is about to leave this node, so protect=false does not apply until this time. */
+  readonly replica_wanted_until?: number | undefined;
 
   // Reports to the peers and the operator. Null deletes the attribute.
   readonly condition?: DatedCondition | null;

@@ -12,12 +12,14 @@ import { nextTransition } from '../../pacemaker/transition-graph.js';
 import { parseNodeState } from '../../state/attribute.js';
 import { chooseSwapGeneration } from './swap-generation.js';
 import { awaitTarget } from './await-target.js';
+import { reconnectForSwitchover } from './reconnect.js';
 import type { ShutdownPlan } from '../health/stop-unhealthy-guest.js';
 import type { EngineSession } from '../process/engine-session.js';
 import { offeredScore } from '../model/score-attribute.js';
 import type { FencingCoordinator } from '../fencing/fencing-coordinator.js';
 import { diskFailoverTarget } from '../health/hanging-disks.js';
 import type { ResourceState } from '../instance/resource-state.js';
+import type { SettingsReconciler } from '../settings/settings-reconciler.js';
 import type { SupervisorParts } from '../cluster/parts.js';
 
 /** `is_final`: no node will be promoted. A replica would only let the nodes pass the guest back and forth. */
@@ -31,13 +33,20 @@ export class Demoter {
   readonly #parts: SupervisorParts;
   readonly #state: ResourceState;
   readonly #coordinator: FencingCoordinator;
+  readonly #settings: SettingsReconciler;
   /** The generation in which the guest powered off. */
   #endedGeneration: number | undefined;
 
-  constructor(parts: SupervisorParts, state: ResourceState, coordinator: FencingCoordinator) {
+  constructor(
+    parts: SupervisorParts,
+    state: ResourceState,
+    coordinator: FencingCoordinator,
+    settings: SettingsReconciler,
+  ) {
     this.#parts = parts;
     this.#state = state;
     this.#coordinator = coordinator;
+    this.#settings = settings;
   }
 
   noteEnded(generation: number): void {
@@ -51,7 +60,10 @@ export class Demoter {
     return this.#state.queue
       .run(() => this.#demote({ ...until, leave }))
       .finally(leave)
-      .finally(end);
+      .finally(() => {
+        store.update({ replica_wanted_until: undefined });
+        end();
+      });
   }
 
   /** Persists the engine state during a demote, which may be waiting for a new replica to be admitted. */
@@ -194,6 +206,8 @@ export class Demoter {
       ]);
     }
     const mayGetReplica = !engine.journal || (await this.#mayGetReplicaAfterMerge(session));
+    if (mayGetReplica && engine.state !== 'protected')
+      await reconnectForSwitchover(this.#parts, session, this.#settings, until.end);
     await this.#handOver(session, until, swapGeneration, mayGetReplica);
   }
 

@@ -24,6 +24,8 @@ export interface LinkContext extends LiveEngineParts {
   readonly status: EngineStatus | undefined;
   readonly instances: Instances;
   readonly own: BootSettings;
+  /** The engine must dial no peer, because protection is turned off. */
+  readonly withholds_peers: boolean;
   /** The settings before this change. */
   readonly record: SettingsRecord;
 }
@@ -86,8 +88,9 @@ export async function applyEndpoints(context: LinkContext, { listen, peers }: Sy
     const isFixed = instances.has(peer.node) && !instances.get(peer.node)?.settings;
     return (isFixed ? before.peers.find(({ node }) => node === peer.node) : undefined) ?? peer;
   });
+  const toDial = context.withholds_peers ? [] : peersToDial(launch.resource, current, own, instances);
   try {
-    await engine.setLink({ listen, peers: [...peersToDial(launch.resource, current, own, instances)] });
+    await engine.setLink({ listen, peers: [...toDial] });
   } catch (error) {
     // A mistyped node name must not block cold boots. After a timeout, the engine may still apply the list.
     if (!(error instanceof AgentError) || error.code !== 'timeout') await engine.setLaunch({ peers: known });

@@ -10,12 +10,14 @@ import { initialParameters, recordedParameters } from '../../pacemaker/workaroun
 import {
   coldBootNames,
   pickTexts,
+  syntaxError,
   textsOf,
   valuesOf,
   type ParameterTexts,
 } from '../../pacemaker/parameter-texts.js';
 import { readSettingsRecord, writeSettingsRecord, type SettingsRecord } from '../../state/settings-record.js';
 import type { ResourceState } from '../instance/resource-state.js';
+import { withholdsPeers } from '../model/protection-switch.js';
 import { applySettings } from './apply-settings.js';
 import { bootsDifferently, lagsBehind } from './decide-peers.js';
 import { DomainWatch } from './domain-watch.js';
@@ -45,6 +47,8 @@ export class SettingsReconciler {
   /** Why the agent of an earlier release could not apply the last parameter change. */
   #reloadError: string | undefined;
   #isRestartDue = false;
+  /** The last pass has given the engine no peers. */
+  #hasWithheldPeers = false;
   #bootCheck: { readonly texts: ParameterTexts; readonly at: number; readonly error?: string } | undefined;
 
   constructor(parts: SupervisorParts, state: ResourceState, witness: WitnessCoordinator) {
@@ -68,10 +72,15 @@ export class SettingsReconciler {
     return this.#isRestartDue && this.#state.local.seen?.state === 'empty';
   }
 
-  /** Applies the parameters that an action has recorded without a request. */
+  get #withholdsPeers(): boolean {
+    return withholdsPeers(this.#state.isProtectionOff, this.#state.local.seen?.state);
+  }
+
+  /** Applies the parameters that an action has recorded without a request, and follows the steps of protect=false. */
   checkParameters(): void {
-    if (this.#queue.idle && !isDeepStrictEqual(this.#readConfigured(), this.#configured))
-      void this.reconcile();
+    if (!this.#queue.idle) return;
+    const hasChanged = !isDeepStrictEqual(this.#readConfigured(), this.#configured);
+    if (hasChanged || this.#withholdsPeers !== this.#hasWithheldPeers) void this.reconcile();
   }
 
   noteReloadError(why: string): void {
@@ -136,7 +145,11 @@ export class SettingsReconciler {
     const known = instances.has(launch.node) ? instances : (this.#instances ?? instances);
     this.#instances = known;
     const context = { ...this.#parts, engine: this.#engine, status, instances: known, own, record };
-    const applied = await applySettings(context, configured);
+    // The peers depend on this parameter, so it applies first.
+    const usable = syntaxError('protect', configured) === undefined ? configured : record.values;
+    store.update({ protect: valuesOf(launch.resource, pickTexts(usable, ['protect'])).protect });
+    const withholds_peers = (this.#hasWithheldPeers = this.#withholdsPeers);
+    const applied = await applySettings({ ...context, withholds_peers }, configured);
     if (!this.#parts.store.isActive) return;
     const guest = guestInstance(instances, launch.node);
     this.#isRestartDue =

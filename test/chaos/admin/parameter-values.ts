@@ -27,6 +27,7 @@ export const VALUES: Readonly<Record<ParameterName, Values>> = {
   transport: { lasting: ['plain'] },
   rdma: { lasting: ['true'] },
   key: { lasting: [OTHER_KEY], unusable: ['/etc/kemari/missing.key'] },
+  protect: { brief: ['false'] },
   // No witness runs in this cluster, so the pair is not armed.
   witness: { brief: ['n1 n2 n3'] },
   failover_journal_mib: { brief: ['64'] },

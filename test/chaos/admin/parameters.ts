@@ -38,7 +38,8 @@ function takenBack(kind: string, [name, value]: Setting): Action {
     name: `${kind} parameter ${name}=${value}`,
     // A failed host check moves the guest.
     then: name === 'host_scripts' ? 'either' : 'stays',
-    overlaps: true,
+    // A fault would cost a guest that has no protection.
+    ...(name !== 'protect' && { overlaps: true }),
     begin: async (context) => {
       before = await parameterValue(context, name);
       await update(context, [[name, value]]);

@@ -18,6 +18,21 @@ tests:
         eval_time: 3m
         exp_samples: [{ labels: '{alertname="KemariUnprotected",vm="a"}', value: 1 }]
 
+  - name: protect=false has its own alert, even if a node of an earlier release reports only the missing protection
+    interval: 1m
+    input_series:
+      - { series: 'kemari_vm_protected{vm="a",instance="n1"}', values: '0+0x5' }
+      - { series: 'kemari_vm_protection_off{vm="a",instance="n1"}', values: '1+0x5' }
+      - { series: 'kemari_vm_protected{vm="a",instance="n2"}', values: '0+0x5' }
+      - { series: 'kemari_vm_protected{vm="b",instance="n1"}', values: '0+0x5' }
+      - { series: 'kemari_vm_protection_off{vm="b",instance="n1"}', values: '0+0x5' }
+    promql_expr_test:
+      - expr: count by (alertname, vm) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{alertname="KemariProtectionOff",vm="a"}', value: 1 }
+          - { labels: '{alertname="KemariUnprotected",vm="b"}', value: 1 }
+
   - name: an unarmed pair alerts, unless it arms soon or its VM is not protected
     interval: 1m
     input_series:

@@ -38,6 +38,22 @@ test.for([
   await connection.answered(20);
 });
 
+test('a standby of the primary during a reload moves a guest whose protection is turned off', async () => {
+  const primary = await guest.protected();
+  const [host, secondary] = [guest.lab.node(primary), guest.other(primary)];
+  const [connection, boots] = [await startTraffic(guest), await guest.coldBoots()];
+  await host.run(['pcs', 'resource', 'update', 'vm1', 'protect=false', '--wait'], WAIT);
+  await guest.state(primary, ['solo']);
+  await guest.lab.settled(WAIT.timeout_ms);
+  await host.run(['sh', '-ec', DURING_RELOAD, '5s', `pcs node standby ${primary}`], WAIT);
+  await guest.promotedOn(secondary, WAIT.timeout_ms);
+  await guest.lab.settled(WAIT.timeout_ms);
+  expect(await guest.coldBoots()).toBe(boots);
+  await connection.answered(20);
+  await host.run(['pcs', 'resource', 'update', 'vm1', 'protect=true'], WAIT);
+  await host.run(['pcs', 'node', 'unstandby', primary]);
+});
+
 test('a standby of the primary during a reload waits for the initial sync', async () => {
   const primary = await guest.protected();
   const [host, secondary] = [guest.lab.node(primary), guest.other(primary)];
