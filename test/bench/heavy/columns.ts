@@ -76,7 +76,7 @@ export async function runColo(
   const colo = new ColoGuest(testbed, { machine, like, prepare: (address) => prepare({ testbed, address }) });
   const guest = { testbed, address: colo.address };
   const settings = { ...context.settings, warm_up_ms: COLO_ROUND_MS, measured_ms: COLO_ROUND_MS };
-  for (const load of loads.filter(({ part }) => part !== 'heavy-serial')) {
+  for (const load of loads.filter(({ part }) => part !== 'heavy-serial' && part !== 'heavy-off')) {
     const { part } = load;
     await runner.make({ name: part, title: `${part}, qemu-colo` }, async ({ heavy }) => {
       try {
@@ -114,7 +114,8 @@ export async function runProtected(
 ): Promise<void> {
   const guest = { testbed, address: pair.address };
   const times = { ...settings, warm_up_ms: WARM_UP_MS };
-  for (const load of loads) {
+  const off = loads.find(({ part }) => part === 'heavy-off');
+  for (const load of loads.filter((one) => one !== off)) {
     const { part, unprotected } = load;
     const title = `${part}, ${column}`;
     await runner.make({ name: part, title }, async (results) => {
@@ -139,4 +140,20 @@ export async function runProtected(
       results.heavy.push({ part, column, ...found });
     });
   }
+  if (!off) return;
+  // This part ends the protection, so it comes last.
+  await runner.make({ name: off.part, title: `${off.part}, ${column}` }, async ({ heavy }) => {
+    // The tracker must first adapt to the load, as it has when an operator turns the protection off.
+    await measureWork(guest, { ...times, rounds: 1 }, off);
+    await pair.turnOff();
+    const { work } = await measureWork(guest, times, off);
+    const { state } = await pair.primary.status();
+    if (state !== 'solo') throw new Error(`the guest is ${state} after the load, not solo`);
+    heavy.push({
+      part: off.part,
+      column,
+      work,
+      figure: work.per_second.median / off.unprotected.per_second.median,
+    });
+  });
 }

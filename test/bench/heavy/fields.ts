@@ -6,6 +6,7 @@ const FIELDS = [
   ['heavy_random_work_ratio', 'work with scattered writes', WORK, 'heavy-random', { least: 0.5 }],
   ['heavy_sweep_work_ratio', 'work with a sweep', WORK, 'heavy-sweep', { least: 0.55 }],
   ['heavy_slow_link_work_ratio', 'scattered writes at 1 Gbit/s', WORK, 'heavy-slow-link', { least: 0.5 }],
+  ['heavy_off_work_ratio', 'scattered writes with protect=false', WORK, 'heavy-off', { least: 0.9 }],
   ['heavy_reply_ratio', 'reply time, worst of these loads', '× quiet', 'heavy-random', { most: 5 }],
   ['heavy_bytes_ratio', 'link bytes for an 8-byte write', '× page', 'heavy-bytes', { most: 0.1 }],
   ['heavy_pause_step_ratio', 'pause for 30 MiB', '× 15 MiB', 'heavy-pause-step', { most: 2.5 }],

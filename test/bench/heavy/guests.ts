@@ -40,6 +40,7 @@ export const GUESTS: readonly HeavyGuest[] = [
       { part: 'heavy-random', program: SCATTER },
       { part: 'heavy-slow-link', program: SCATTER, hasSlowLink: true },
       { part: 'heavy-sweep', program: SWEEP },
+      { part: 'heavy-off', program: SCATTER },
     ],
     epochs: [
       { part: 'heavy-bytes', measure: (context) => linkBytes(context, SCATTER_MIB) },

@@ -7,6 +7,7 @@ const QUICK_PARTS = [
   'heavy-sweep',
   'heavy-bytes',
   'heavy-pause-step',
+  'heavy-off',
   'heavy-serial',
   'heavy-mixed',
   'heavy-tracker',

@@ -83,6 +83,19 @@ export class Pair {
     await this.#primary.reached('solo');
   }
 
+  /** Sends the commands that the supervisors send for protect=false. The secondary keeps running. */
+  async turnOff(): Promise<void> {
+    const { control } = this.#primary;
+    const host = this.#primary.host === 'n1' ? 'n1' : 'n2';
+    const { listen, transport } = await specOf({ machine: this.#machine, host, run: this.#testbed.run });
+    await control.avoidPeer();
+    const isClosed = async () => !(await this.secondary.status()).peer.connected;
+    await waitFor('the end of the link', isClosed, { timeout_ms: 5000, interval_ms: 10 });
+    await this.secondary.control.outdate(this.#generation);
+    await this.runUnprotected();
+    await control.setLink({ listen, peers: [], transport, key_replaced: false });
+  }
+
   /** Kills the primary and returns the secondary, which may now be promoted. */
   async loseHost(): Promise<BenchEngine> {
     await this.#primary.kill();
