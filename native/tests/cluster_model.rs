@@ -12,6 +12,7 @@
 //! nodes. `witness/` is a separate model of a pair with a witness. `topology/` is a separate model of the grant and the
 //! quorum in clusters of two to five nodes. `journal/` is a separate model of the decision to merge a failover journal.
 //! `orphan.rs` adds a Xen domain that outlives its engine. `busy.rs` adds a failover while Pacemaker waits for another action.
+//! `deferred_stop.rs` adds an instance that outlives its stop action.
 //!
 //! `service.rs` checks liveness and explains why it does not use stateright for that.
 //!
@@ -30,6 +31,8 @@ mod search;
 mod clusters;
 #[path = "cluster_model/tests/deep.rs"]
 mod deep;
+#[path = "cluster_model/tests/deferred_stops.rs"]
+mod deferred_stops;
 #[path = "cluster_model/tests/disk_choices.rs"]
 mod disk_choices;
 #[path = "cluster_model/tests/guards.rs"]

@@ -172,7 +172,7 @@ function proofOf(evidence: Evidence, cluster: ClusterView, request: OutdateToken
     if (sameToken(acks.get(node), request)) return 'said';
     const reason = downReason(cluster, node, allow_unfenced);
     // A deferred stop keeps the replica. Its supervisor answers the request.
-    return reason === 'stopped' && evidence.others.get(node)?.has_copy === true ? undefined : reason;
+    return reason === 'stopped' && mayHaveCopy(node, evidence, cluster) ? undefined : reason;
   });
   const weakest = (['stopped', 'fenced', 'said'] as const).find((one) => proofs.includes(one));
   return proofs.includes(undefined) ? undefined : weakest;

@@ -37,6 +37,7 @@ const claimed = (peer = online, change = {}) => ({ cluster: cluster({ constraint
 
 const diskless = { engine: engine({ disks_stalled: true }) };
 const peerHasCopy = { others: new Map([['n2', { runs: false, has_copy: true, generation: GENERATION }]]) };
+const peerIsEmpty = { others: new Map([['n2', emptyPeer]]) };
 
 const kindOf = (evidence: Evidence) => decide(evidence).kind;
 
@@ -133,7 +134,8 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
     'wait',
   ],
   ['the peer left after a failed stop', { ...claimed({ ...left, role: 'unclear' }), ...asked }, 'wait'],
-  ['the peer stopped the resource', { ...claimed(stopped), ...asked }, 'enter-solo'],
+  ['the peer stopped the resource', { ...claimed(stopped), ...asked, ...peerIsEmpty }, 'enter-solo'],
+  ['the peer is stopped, but the query of the attributes failed', { ...claimed(stopped), ...asked }, 'wait'],
   ['a deferred stop has kept the replica', { ...claimed(stopped), ...asked, ...peerHasCopy }, 'wait'],
   [
     'the peer was lost after it stopped the resource',
@@ -195,7 +197,7 @@ test.each([
     kind: 'enter-solo',
     proof: 'farewell',
   });
-  expect(next(stopped)).toMatchObject({ kind: 'enter-solo', proof: 'stopped' });
+  expect(next(stopped, peerIsEmpty)).toMatchObject({ kind: 'enter-solo', proof: 'stopped' });
   for (const peer of [fenced, left, unclear]) {
     const reason = expect.stringMatching(
       /^n2 is neither outdated .*, and (fencing is|fence_scsi does not power)/,

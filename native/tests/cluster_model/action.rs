@@ -69,6 +69,7 @@ pub enum Action {
     CrashCluster { node: Node },
     BreakFencing,
     StopSecondary { node: Node },
+    DeferStop { node: Node },
     ConfirmWrongly { target: Node },
     PromoteByHand { node: Node },
     SwitchOver { node: Node },

@@ -20,7 +20,8 @@ impl State {
     }
 
     pub fn is_supervised(&self, node: Node) -> bool {
-        self.hosts[node].powered && self.hosts[node].operation != Operation::Stopped
+        let host = &self.hosts[node];
+        host.powered && (host.operation != Operation::Stopped || host.is_kept())
     }
 }
 
@@ -75,7 +76,9 @@ impl Cluster {
         if is_acknowledged {
             Some(Proof::OutdateAck)
         } else {
-            self.proof_of_stop(state, node)
+            let is_kept =
+                state.hosts[other(node)].has_copy() && self.has_guard(Guard::KeptCopyIsBelieved);
+            (self.proof_of_stop(state, node)).filter(|&proof| proof != Proof::Stopped || !is_kept)
         }
     }
 
@@ -128,9 +131,9 @@ impl Cluster {
         let peer = other(node);
         let is_demoted = state.are_members()
             && (self.read(state, node))
-                .is_some_and(|cib| cib.operations[peer] == Operation::Unpromoted)
-            && !self.reports_primary(state, peer);
-        let is_gone = is_demoted || self.proof_of_stop(state, node).is_some();
+                .is_some_and(|cib| cib.operations[peer] == Operation::Unpromoted);
+        let is_running = state.are_members() && self.reports_primary(state, peer);
+        let is_gone = (is_demoted || self.proof_of_stop(state, node).is_some()) && !is_running;
         is_gone || !self.has_guard(Guard::GoneBeforeBootElsewhere)
     }
 

@@ -21,6 +21,8 @@ pub enum Event {
     ClusterStack,
     Fencing,
     StopSecondary,
+    /// An action times out, and Pacemaker restarts the healthy instance.
+    Timeout,
     PromoteByHand,
     /// A switchover with role reversal.
     SwitchOver,
@@ -92,6 +94,16 @@ pub const WITH_FALSE_CONFIRMATIONS: &[Event] = &[
     Event::FalseConfirmation,
 ];
 
+/// Restarts after a timeout, combined with failures and switchovers.
+pub const WITH_TIMEOUTS: &[Event] = &[
+    Event::Timeout,
+    Event::SyncLink,
+    Event::BothLinks,
+    Event::Node,
+    Event::Engine,
+    Event::SwitchOver,
+];
+
 impl Cluster {
     pub fn events(&self, state: &State, actions: &mut Vec<Action>) {
         if state.events >= self.events_max {
@@ -156,6 +168,7 @@ impl Cluster {
                 (is_secondary && is_idle && state.are_members())
                     .then_some(Action::StopSecondary { node })
             }
+            Event::Timeout => Self::defer_stop(state, node),
             Event::PromoteByHand => {
                 let is_secondary = !host.engine.is_primary() && host.engine != Engine::None;
                 (is_secondary && is_idle && self.may_be_promoted(state, node))

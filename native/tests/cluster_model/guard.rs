@@ -121,4 +121,6 @@ pub enum Guard {
     DeadGuestIsVerified,
     /// The stop action deletes that report.
     StopWithdrawsDeadGuest,
+    /// A recorded stop does not permit solo while that node reports a copy of the guest.
+    KeptCopyIsBelieved,
 }

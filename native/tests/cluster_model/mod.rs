@@ -4,6 +4,7 @@ mod action;
 mod busy;
 mod cases;
 mod constraint;
+mod deferred_stop;
 mod durable;
 mod early_resume;
 mod evidence;
@@ -30,7 +31,7 @@ use stateright::{Model, Property};
 pub use self::action::Action;
 pub use self::cases::CaseLog;
 pub use self::failures::{
-    ALL_EVENTS, Event, FAILED_SWITCHOVERS, WITH_FALSE_CONFIRMATIONS, WITH_LOST_CIB,
+    ALL_EVENTS, Event, FAILED_SWITCHOVERS, WITH_FALSE_CONFIRMATIONS, WITH_LOST_CIB, WITH_TIMEOUTS,
 };
 pub use self::guard::Guard;
 pub use self::properties::{
@@ -39,7 +40,7 @@ pub use self::properties::{
 };
 pub use self::service::Graph;
 pub use self::spare_nodes::SpareNodes;
-use self::state::{ERA_GENERATIONS, GENERATIONS_MAX, NODES, Orphan, State, Step, other};
+use self::state::{ERA_GENERATIONS, GENERATIONS_MAX, NODES, Operation, Orphan, State, Step, other};
 
 /// Model parameters. `missing` lists the disabled guards.
 #[derive(Debug, Clone, Copy)]
@@ -187,6 +188,7 @@ impl Cluster {
             Action::CrashCluster { node } => Self::leave(state, node),
             Action::BreakFencing => state.fencing_works = false,
             Action::StopSecondary { node } => Self::stop(state, node),
+            Action::DeferStop { node } => state.hosts[node].operation = Operation::Stopped,
             Action::ConfirmWrongly { target } => Self::record_fenced(state, target),
             Action::PromoteByHand { node } => self.note_promotion(state, node),
             Action::SwitchOver { node } => self.demote(state, node, true)?,

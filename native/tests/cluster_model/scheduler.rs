@@ -7,10 +7,13 @@ use super::state::{Engine, NODES, Node, Operation, Orphan, State, Step, Sync, ot
 
 impl Cluster {
     pub fn scheduler_actions(&self, state: &State, node: Node, actions: &mut Vec<Action>) {
+        let host = &state.hosts[node];
+        if host.is_kept() && host.step == Step::Idle {
+            actions.push(Action::Stop { node });
+        }
         if !state.is_in_cluster(node) {
             return;
         }
-        let host = &state.hosts[node];
         let cib = &state.cib[state.dc_of(node)];
         match host.operation {
             Operation::Stopped
@@ -51,10 +54,13 @@ impl Cluster {
     }
 
     pub fn start(&self, state: &mut State, node: Node) {
+        let is_kept = state.hosts[node].is_kept();
         self.begin_operation(state, node);
         let host = &mut state.hosts[node];
-        host.engine = Engine::Empty;
-        host.engine_outdated = host.persisted.outdated_through;
+        if !is_kept {
+            host.engine = Engine::Empty;
+            host.engine_outdated = host.persisted.outdated_through;
+        }
         host.operation = Operation::Unpromoted;
     }
 

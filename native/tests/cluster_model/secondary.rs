@@ -163,8 +163,7 @@ impl Cluster {
 
     /// Whether `boot_elsewhere` is blocked by the constraint of a fenced or stopped peer whose guest is lost.
     fn is_orphaned(&self, state: &State, node: Node) -> bool {
-        let peer = &state.hosts[other(node)];
-        let has_copy = peer.engine.is_primary() || peer.engine.complete().is_some();
+        let has_copy = state.hosts[other(node)].has_copy();
         let constraint = self.read(state, node).and_then(|cib| cib.constraint);
         self.boots_elsewhere
             && state.hosts[node].engine == Engine::Empty

@@ -306,9 +306,7 @@ impl Engine {
 impl State {
     /// Whether any host has a running or resumable copy in memory.
     pub fn has_copy(&self) -> bool {
-        self.hosts
-            .iter()
-            .any(|host| host.engine.is_primary() || host.engine.complete().is_some())
+        self.hosts.iter().any(Host::has_copy)
     }
 
     /// Two nodes on which the resource was just started, and no guest has ever run.

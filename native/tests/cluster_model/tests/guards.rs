@@ -36,7 +36,8 @@ fn solo_requires_proof() {
 
 #[test]
 fn pending_start_must_be_recorded() {
-    assert_needed(&[Guard::PendingIsRecorded], 2, SOLO_NEEDS_PROOF);
+    let missing = &[Guard::PendingIsRecorded, Guard::KeptCopyIsBelieved];
+    assert_needed(missing, 2, SOLO_NEEDS_PROOF);
 }
 
 #[test]
@@ -58,7 +59,8 @@ fn new_replica_must_invalidate_the_proof() {
 
 #[test]
 fn cib_must_be_read_from_the_dc() {
-    assert_needed(&[Guard::EvidenceFromDc], 2, SOLO_NEEDS_PROOF);
+    let missing = &[Guard::EvidenceFromDc, Guard::KeptCopyIsBelieved];
+    assert_needed(missing, 2, SOLO_NEEDS_PROOF);
 }
 
 #[test]

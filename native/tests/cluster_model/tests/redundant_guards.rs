@@ -38,17 +38,21 @@ fn redundant_guards_are_not_needed_against_any_single_event() {
     assert_service(&with_all_events(REDUNDANT_GUARDS, 1));
 }
 
-/// A redundant guard and the guard that it backs up, with the events and the property that expose the loss of both.
-type GuardPair = ([Guard; 2], &'static [Event], &'static str);
+/// A redundant guard and the guards that it backs up, with the events and the property that expose the loss of all.
+type GuardPair = (&'static [Guard], &'static [Event], &'static str);
 
 const GUARD_PAIRS: &[GuardPair] = &[
     (
-        [Guard::ConstraintBeforeRequest, Guard::EvidenceFromDc],
+        &[
+            Guard::ConstraintBeforeRequest,
+            Guard::EvidenceFromDc,
+            Guard::KeptCopyIsBelieved,
+        ],
         &[Event::SyncLink, Event::StopSecondary],
         SOLO_NEEDS_PROOF,
     ),
     (
-        [
+        &[
             Guard::ConstraintStaysUntilAck,
             Guard::NodeStateBeforeColdStart,
         ],
@@ -56,17 +60,17 @@ const GUARD_PAIRS: &[GuardPair] = &[
         NO_SPLIT_BRAIN,
     ),
     (
-        [Guard::OnlyWithoutLink, Guard::NodeStateBeforeColdStart],
+        &[Guard::OnlyWithoutLink, Guard::NodeStateBeforeColdStart],
         &[Event::SyncLink, Event::SwitchOver],
         PROMOTE_NEEDS_PROOF,
     ),
     (
-        [Guard::PromotedBeforeReplica, Guard::ReplicaBeforeColdStart],
+        &[Guard::PromotedBeforeReplica, Guard::ReplicaBeforeColdStart],
         &[Event::SyncLink, Event::HandOver],
         NOT_BARRED,
     ),
     (
-        [
+        &[
             Guard::PersistBeforeDemoteReturns,
             Guard::ReplicaBeforeColdStart,
         ],
@@ -74,7 +78,7 @@ const GUARD_PAIRS: &[GuardPair] = &[
         OUTPUT_COMMIT,
     ),
     (
-        [Guard::RemoveUnstartedOnly, Guard::ReplicaBeforeColdStart],
+        &[Guard::RemoveUnstartedOnly, Guard::ReplicaBeforeColdStart],
         &[Event::Node, Event::PromoteByHand],
         PROMOTE_NEEDS_PROOF,
     ),
@@ -82,7 +86,7 @@ const GUARD_PAIRS: &[GuardPair] = &[
 
 #[test]
 fn redundant_guard_covers_a_missing_guard() {
-    for (pair, events, property) in GUARD_PAIRS {
+    for &(pair, events, property) in GUARD_PAIRS {
         let cluster = |missing| Cluster {
             events,
             // Only `ReplicaBeforeColdStart` covers a promotion that is not recorded as pending.

@@ -11,6 +11,7 @@ use crate::clusters::{
 };
 use crate::model::{
     Action, CaseLog, Cluster, Event, FAILED_SWITCHOVERS, WITH_FALSE_CONFIRMATIONS, WITH_LOST_CIB,
+    WITH_TIMEOUTS,
 };
 use crate::search::search;
 
@@ -66,6 +67,7 @@ pub static SWITCHOVERS: Search = Search::new(|| Findings::of(two_of(FAILED_SWITC
 pub static LOST_CIB: Search = Search::new(|| Findings::of(two_of(WITH_LOST_CIB)));
 pub static FALSE_CONFIRMATIONS: Search =
     Search::new(|| Findings::of(two_of(WITH_FALSE_CONFIRMATIONS)));
+pub static DEFERRED_STOPS: Search = Search::new(|| Findings::of(two_of(WITH_TIMEOUTS)));
 pub static BOOT_ELSEWHERE: Search = Search::new(|| Findings::of(any_node_may_boot(&[], 2)));
 pub static NEW_GUEST: Search = Search::new(|| Findings::of(new_guest(&[], 1)));
 pub static FORCED_AFTER_SOLO: Search =
@@ -86,11 +88,12 @@ pub static CHOICE_ALONE: Search = Search::new(|| {
 });
 pub static RESTORE: Search = Search::new(|| Findings::of(interrupted_restore(&[])));
 
-pub static ALL: [&Search; 11] = [
+pub static ALL: [&Search; 12] = [
     &TWO_EVENTS,
     &SWITCHOVERS,
     &LOST_CIB,
     &FALSE_CONFIRMATIONS,
+    &DEFERRED_STOPS,
     &BOOT_ELSEWHERE,
     &NEW_GUEST,
     &FORCED_AFTER_SOLO,
