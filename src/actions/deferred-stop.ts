@@ -15,9 +15,10 @@ import { isComplete } from '../fencing/decide.js';
 import { isPlainRestart } from '../fencing/scheduled-steps.js';
 import { actionBudget, isRunByPacemaker } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
+import { ToolTimeoutError } from '../pacemaker/growing-timeout.js';
 import { simulate } from '../pacemaker/simulate.js';
 import { nextTransition } from '../pacemaker/transition-graph.js';
-import { hasTimedOut } from '../pacemaker/workarounds/timeout-restart.js';
+import { discountTimeout, timedOutAction } from '../pacemaker/workarounds/timeout-restart.js';
 import { ensureSupervisor } from '../supervisor/client/await-supervisor.js';
 import { logWarning } from './action-log.js';
 import { spawnBackground } from './background-process.js';
@@ -28,22 +29,27 @@ import { nodeOf } from './node.js';
 import { planStop } from './plan-stop.js';
 
 /**
- * Leaves at least half of the stop's time for a real stop. Never throws.
+ * Leaves half of the stop's time for a real stop, unless the host stalls again. Never throws.
  * @param began the monotonic time from which the action's timeout counts
  * @returns false if the caller must stop the instance
  */
 export async function deferStop(paths: ResourcePaths, env: Environment, began: number): Promise<boolean> {
-  if (!isRunByPacemaker(env) || !wasStarted(paths)) return false;
-  const deadline = began + planStop(actionBudget(env)).graceful_until_ms / 2;
-  const left = () => Math.max(Math.ceil(deadline - monotonic()), 1);
+  if (!isRunByPacemaker(env)) return false;
+  const { graceful_until_ms, supervisor_ms } = planStop(actionBudget(env));
+  const until = (time_ms: number) => began + time_ms - monotonic();
+  const left = () => {
+    const afterStall = Math.min(until(graceful_until_ms - supervisor_ms), limits.cluster_tool_max_ms);
+    return Math.ceil(Math.max(until(graceful_until_ms / 2), afterStall, 1));
+  };
   try {
     const node = await nodeOf(env);
-    if (!(await hasTimedOut(paths.resource, node, Math.ceil(left() / 2)))) return false;
-    const graph = await nextTransition(paths.run_dir, undefined, left());
-    if (!isPlainRestart(graph, { resource: paths.resource, node })) return false;
+    const action = await despiteStall(() => timedOutAction(paths.resource, node, Math.ceil(left() / 2)));
+    if (action === 'start_0') await (await import('./repeat-start.js')).repeatKilledStart(paths, env);
+    if (action === undefined || !wasStarted(paths)) return false;
+    if (!(await isRestart(paths, node, action, left))) return false;
     let status = await ensureSupervisor(paths, env, left());
     if (status.monitor.code === exitCode.promoted) {
-      await requestDemote(env, paths, deadline);
+      await requestDemote(env, paths, monotonic() + left());
       status = await ensureSupervisor(paths, env, limits.status_ms);
     }
     // The target of a switchover runs the guest before its promote.
@@ -57,6 +63,33 @@ export async function deferStop(paths: ResourcePaths, env: Environment, began: n
     writeAll(2, `failed to keep ${paths.resource} for a restart; the stop continues: ${messageOf(error)}\n`);
     return false;
   }
+}
+
+/** Repeats a query once, because a stall of the host makes it time out. */
+function despiteStall<Result>(query: () => Promise<Result>): Promise<Result> {
+  return query().catch((error: unknown) => {
+    if (error instanceof ToolTimeoutError) return query();
+    throw error;
+  });
+}
+
+/** Whether Pacemaker starts the instance again on this node, once the timeout of `action` no longer counts against it. */
+async function isRestart(
+  { resource, run_dir }: ResourcePaths,
+  node: string,
+  action: string,
+  left: () => number,
+): Promise<boolean> {
+  const isPlanned = async () =>
+    isPlainRestart(await despiteStall(() => nextTransition(run_dir, undefined, left())), { resource, node });
+  if (await isPlanned()) return true;
+  if (!(await discountTimeout(resource, node, action))) return false;
+  // The new count takes a moment to reach the CIB.
+  for (let tries = 0; tries < limits.deferred_stop_tries; tries += 1) {
+    await sleep(limits.deferred_stop_poll_ms);
+    if (await isPlanned()) return true;
+  }
+  return false;
 }
 
 /** Kills the background process. */

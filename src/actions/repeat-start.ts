@@ -46,6 +46,11 @@ export async function spawnRepeat(paths: ResourcePaths, env: Environment, error:
   }
 }
 
+/** For the stop that follows a start that Pacemaker has killed at its timeout. Never throws. */
+export function repeatKilledStart(paths: ResourcePaths, env: Environment): Promise<void> {
+  return spawnRepeat(paths, env, new AgentError('timeout', 'the start has timed out'));
+}
+
 /** An invalid configuration stays, unless a system call has caused the error, as with a busy port or an unknown name. */
 function mayPass(error: unknown): boolean {
   const { code, cause } = toAgentError(error, 'engine-failed');

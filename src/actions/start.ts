@@ -18,23 +18,13 @@ import { awaitPublisher } from './offline/background-publisher.js';
 export async function start(env: Environment): Promise<number> {
   const { paths } = contextOf(env);
   await clearStartFailure(paths);
-  const repeatLater = async (error: unknown) => {
-    await (await import('./repeat-start.js')).spawnRepeat(paths, env, error);
-  };
-  // Pacemaker kills a start that hangs, for example on a file server that is down.
-  const late = setTimeout(
-    () => void repeatLater(new AgentError('timeout', 'the start hangs')),
-    actionBudget(env),
-  );
   try {
-    const code = await startInstance(env, 'action').finally(() => {
-      clearTimeout(late);
-    });
+    const code = await startInstance(env, 'action');
     await rm(paths.repeated_start, { force: true }).catch(() => undefined);
     return code;
   } catch (error) {
     await recordStartFailure(paths, messageOf(error));
-    await repeatLater(error);
+    await (await import('./repeat-start.js')).spawnRepeat(paths, env, error);
     throw error;
   }
 }

@@ -2,21 +2,52 @@
 // setting prevents that safely for a demote, a probe or a monitor of the Unpromoted role. The stop action therefore
 // recognizes such a restart. See `actions/deferred-stop.ts`.
 //
+// A timeout also counts towards `migration-threshold`. A stall of all hosts could thus ban the VM from every node.
+//
 // Pacemaker versions: all.
 import { limits } from '../../common/limits.js';
 import { parseCib } from '../cib.js';
-import { tool } from '../tools.js';
+import { ToolTimeoutError } from '../growing-timeout.js';
+import { INFINITY, parseScore, readResourceSettings } from '../resource-settings.js';
+import { cibConfiguration, queryAttribute, setAttribute, tool } from '../tools.js';
 
 /** PCMK_EXEC_TIMEOUT. */
 const TIMED_OUT = 2;
 
-/** Whether the last failure on `node` is a timeout. Any failed demote counts, because it ends itself before its timeout. */
-export async function hasTimedOut(resource: string, node: string, timeout_ms: number): Promise<boolean> {
+/**
+ * The last failure on `node`, such as `monitor_10000`, if it is a timeout. Any failed demote counts, because it ends itself
+ * before its timeout.
+ * @throws ToolTimeoutError if the CIB does not answer
+ */
+export async function timedOutAction(
+  resource: string,
+  node: string,
+  timeout_ms: number,
+): Promise<string | undefined> {
   const xpath = `//lrm_rsc_op[@id='${resource}_last_failure_0'][@op-status='${TIMED_OUT}' or @operation='demote']`;
   const args = ['--query', '--xpath', xpath];
-  // cibadmin fails if nothing matches.
-  const text = await tool('cibadmin', args, limits.cib_bytes, timeout_ms).catch(() => undefined);
-  if (text === undefined) return false;
+  const text = await tool('cibadmin', args, limits.cib_bytes, timeout_ms).catch((error: unknown) => {
+    if (error instanceof ToolTimeoutError) throw error;
+    // cibadmin fails if nothing matches.
+    return undefined;
+  });
+  if (text === undefined) return undefined;
   const found = parseCib(text);
-  return [found, ...found.children].some(({ attributes }) => attributes.get('on_node') === node);
+  const failure = [found, ...found.children].find(({ attributes }) => attributes.get('on_node') === node);
+  return failure && ['operation', 'interval'].map((name) => failure.attributes.get(name)).join('_');
+}
+
+/**
+ * Takes the timeout of `action` off the fail count, if the VM has a `migration-threshold`.
+ * @returns whether the count has changed
+ */
+export async function discountTimeout(resource: string, node: string, action: string): Promise<boolean> {
+  const name = `fail-count-${resource}#${action}`;
+  const count = parseScore(await queryAttribute(name, node));
+  if (count < 1 || count >= INFINITY) return false;
+  const vm = readResourceSettings(await cibConfiguration(), resource);
+  const threshold = parseScore(vm?.meta('migration-threshold'));
+  if (threshold < 1 || threshold >= INFINITY) return false;
+  await setAttribute(name, node, String(count - 1), limits.cluster_tool_max_ms);
+  return true;
 }

@@ -2,7 +2,7 @@ import { dirname } from 'node:path';
 import { expect } from 'vitest';
 import { isPlainRestart } from '../../../src/fencing/scheduled-steps.js';
 import { nextTransition } from '../../../src/pacemaker/transition-graph.js';
-import { hasTimedOut } from '../../../src/pacemaker/workarounds/timeout-restart.js';
+import { timedOutAction } from '../../../src/pacemaker/workarounds/timeout-restart.js';
 import {
   AFTER_STORAGE,
   CibFile,
@@ -19,10 +19,10 @@ const restarts = async (cib: CibFile, node: string) =>
 test('a timeout counts only on its own node, and a verdict does not count', async () => {
   const cib = await CibFile.protected();
   await cib.edit((xml) => withFailedMonitor(xml, 'n2', 2));
-  expect(await hasTimedOut('vm1', 'n2', TIMEOUT_MS)).toBe(true);
-  expect(await hasTimedOut('vm1', 'n1', TIMEOUT_MS)).toBe(false);
+  expect(await timedOutAction('vm1', 'n2', TIMEOUT_MS)).toMatch(/^monitor_\d+$/);
+  expect(await timedOutAction('vm1', 'n1', TIMEOUT_MS)).toBeUndefined();
   await cib.edit((xml) => withFailedMonitor(xml, 'n1', 0));
-  expect(await hasTimedOut('vm1', 'n1', TIMEOUT_MS)).toBe(false);
+  expect(await timedOutAction('vm1', 'n1', TIMEOUT_MS)).toBeUndefined();
 });
 
 test('a recovery is a plain restart, and a standby is not', async () => {
@@ -37,7 +37,7 @@ test('a stop that a new DC repeats belongs to the same restart', async () => {
   const cib = await CibFile.protected();
   await cib.edit((xml) => withFailedMonitor(xml, 'n2', 2));
   expect(await cib.actions('--op-inject', 'vm1_stop_0@n2=0', '--save-input', cib.path)).toEqual(['start n2']);
-  expect(await hasTimedOut('vm1', 'n2', TIMEOUT_MS)).toBe(true);
+  expect(await timedOutAction('vm1', 'n2', TIMEOUT_MS)).toMatch(/^monitor_\d+$/);
   expect(await restarts(cib, 'n2')).toBe(true);
 });
 

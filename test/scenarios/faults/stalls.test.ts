@@ -36,6 +36,14 @@ test('both hosts stall until the level 20 monitor has timed out', async () => {
   await expectSurvival(traffic, 'monitor_31000');
 });
 
+test('the same stall does not count towards a migration-threshold of 1', async () => {
+  await pcs('resource defaults update migration-threshold=1');
+  const traffic = await startTraffic(guest);
+  await stall(guest.lab, { nodes: guest.lab.nodes, seconds: 35, from: 'the level 20 monitor' });
+  await expectSurvival(traffic, 'monitor_31000');
+  await pcs('resource defaults update migration-threshold=');
+});
+
 test('Pacemaker is restarted on one host after the other', async () => {
   const [traffic, primary] = [await startTraffic(guest), await guest.primary()];
   for (const node of [primary, guest.other(primary)]) {
@@ -70,6 +78,23 @@ test('a reload times out on both hosts', async () => {
   await stall(guest.lab, { nodes: guest.lab.nodes, seconds: 24, from: 'a reload', cause });
   // Pacemaker records a failed reload as a probe.
   await expectSurvival(traffic, 'monitor_0');
+});
+
+test('a start that times out is repeated without a cleanup', async () => {
+  const secondary = guest.other(await guest.primary());
+  await pcs(`resource update ${RESOURCE} op start interval=0s timeout=11s`);
+  await pcs(`node standby ${secondary} --wait`);
+  const cause = () => pcs(`node unstandby ${secondary}`);
+  await stall(guest.lab, {
+    nodes: [secondary],
+    seconds: 14,
+    from: 'an action with a timeout of 11 s',
+    cause,
+  });
+  const failures = () => guest.lab.node('n1').run(['crm_mon', '--one-shot', '--output-as=xml']);
+  await expect.poll(failures, { timeout: 60_000 }).toContain(`<failure op_key="${RESOURCE}_start_0"`);
+  await guest.protected();
+  await pcs(`resource update ${RESOURCE} op start interval=0s timeout=120s`);
 });
 
 test('a monitor and the demote of an unprotected guest time out', async () => {
