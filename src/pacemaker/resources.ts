@@ -55,12 +55,18 @@ export function parentOf(cib: Element, primitive: Element, ...types: readonly st
     .find((one) => descendants(one, 'primitive').includes(primitive));
 }
 
+/** The agents that provide storage. A VM that leaves their group would lose its order after them. */
+const STORAGE_AGENT = /^(?:Filesystem|LVM.*|ZFS|Raid1|mdraid|iscsi|crypt)$/;
+
 /** Returns the commands that make the resource a promotable clone, or undefined if it already is one. */
 export function makePromotableCommand(cib: Element, primitive: Element): string | undefined {
   const [clone, group] = [parentOf(cib, primitive, 'clone', 'master'), parentOf(cib, primitive, 'group')];
   if (clone && isPromotable(cib, clone)) return undefined;
+  const members = group ? descendants(group, 'primitive') : [];
+  if (members.some(({ attributes }) => STORAGE_AGENT.test(attributes.get('type') ?? '')))
+    return 'the steps for storage under "Groups" in docs/migrating.md';
   // A promotable group would also run its other members on every node, such as an address or a file system.
-  if (group && descendants(group, 'primitive').length > 1)
+  if (group && members.length > 1)
     return `pcs resource group remove ${idOf(group)} ${idOf(primitive)}; pcs resource promotable ${idOf(primitive)}`;
   return clone
     ? `pcs resource meta ${idOf(clone)} promotable=true`

@@ -5,6 +5,7 @@ import { makePromotableCommand, vmResources } from '../../src/pacemaker/resource
 const VM = '<primitive id="vm1" provider="kemari" type="vm"/>';
 const SITE = `<group id="site"><primitive id="ip" type="IPaddr2"/>${VM}</group>`;
 const LEAVE = 'pcs resource group remove site vm1; pcs resource promotable vm1';
+const STORAGE_STEPS = 'the steps for storage under "Groups" in docs/migrating.md';
 
 test.for([
   ['no parent', VM, 'pcs resource promotable vm1'],
@@ -12,6 +13,7 @@ test.for([
   ['a group of its own', `<group id="site">${VM}</group>`, 'pcs resource promotable site'],
   ['a group with an address', SITE, LEAVE],
   ['a cloned group with an address', `<clone id="c">${SITE}</clone>`, LEAVE],
+  ['a group with storage', SITE.replace('IPaddr2', 'Filesystem'), STORAGE_STEPS],
 ] as const)('the advice for a VM with %s promotes only the VM', ([, resources, command]) => {
   const cib = parseCib(`<cib><resources>${resources}</resources></cib>`);
   expect(vmResources(cib).map(({ primitive }) => makePromotableCommand(cib, primitive))).toEqual([command]);
