@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from '../../common/clock.js';
 import { limits } from '../../common/limits.js';
 import type { ResourcePaths } from '../../common/paths.js';
@@ -44,12 +45,20 @@ export class FirewallWatch {
     this.#due = Infinity;
     const spec = await readSpec(this.#paths).catch(() => undefined);
     if (spec)
-      this.#findings = (await findFirewallBlocks(spec.machine.interfaces, ['ip'])).map((found, at) => {
+      this.#findings = (await this.#probe(spec.machine.interfaces)).map((found, at) => {
         const block = found?.is_certain ? found : undefined;
         const last = this.#findings[at] ?? { block: undefined, changed_at: -Infinity, changes: 0 };
         const isChanged = (block === undefined) !== (last.block === undefined);
         return isChanged ? { block, changed_at: monotonic(), changes: last.changes + 1 } : { ...last, block };
       });
     this.#due = monotonic() + limits.firewall_check_ms;
+  }
+
+  /** A new block must show twice, because a reload of the firewall can drop frames for a moment. */
+  async #probe(interfaces: Parameters<typeof findFirewallBlocks>[0]): ReturnType<typeof findFirewallBlocks> {
+    const found = await findFirewallBlocks(interfaces, ['ip']);
+    if (!found.some((block, at) => block?.is_certain === true && !this.#findings[at]?.block)) return found;
+    await sleep(limits.cluster_tool_ms);
+    return findFirewallBlocks(interfaces, ['ip']);
   }
 }
