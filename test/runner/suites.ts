@@ -192,7 +192,9 @@ export const LONG_SUITES: readonly Suite[] = [
     name: 'nfs',
     description: "Shared disks on the kernel's NFS client and server, versions 3 and 4.2, in the host VM",
     packages: [],
+    images: ['host-vm'],
     qemu: modules('nfs'),
+    vitest: [scenarios('nfs')],
     kvm: { kernel: 'debian-13' },
   },
   {
