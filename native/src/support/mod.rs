@@ -2,6 +2,7 @@
 
 pub mod alive;
 pub mod clock;
+pub(crate) mod deadline;
 pub(crate) mod fault;
 pub mod interfaces;
 pub(crate) mod log_budget;

@@ -31,6 +31,7 @@ use crate::guest::qemu::monitor::run_state::INTERNAL_ERROR;
 use crate::guest::qemu::monitor::state_gate::StateGate;
 use crate::guest::qemu::qmp::{Qmp, QmpError, Ticket};
 use crate::limits::QMP_TIMEOUT;
+use crate::support::deadline::Deadline;
 use crate::support::log_budget::LogBudget;
 
 const STOP: &str = "stop";
@@ -54,7 +55,7 @@ pub struct Monitor {
     /// The trailer of the last state that QEMU confirmed as complete.
     confirmed_trailer: Option<StateTrailer>,
     /// The pending liveness probe and the time at which it was sent.
-    pending_probe: Option<(Ticket, Instant)>,
+    pending_probe: Option<(Ticket, Deadline)>,
     drain_timeout: Option<IoDrainTimeout>,
 }
 
@@ -136,7 +137,7 @@ impl Monitor {
     /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn send_probe(&mut self) -> Result<(), QmpError> {
         let ticket = self.general.send_unawaited(STATUS, &Value::Null)?;
-        self.pending_probe = Some((ticket, Instant::now()));
+        self.pending_probe = Some((ticket, Deadline::after(QMP_TIMEOUT)));
         Ok(())
     }
 
@@ -146,14 +147,14 @@ impl Monitor {
     /// [`QmpError::Timeout`] if the probe has timed out, or another [`QmpError`].
     pub fn probe_answered(&mut self) -> Result<bool, QmpError> {
         self.general.pump()?;
-        let Some((ticket, sent_at)) = self.pending_probe else {
+        let Some((ticket, deadline)) = &mut self.pending_probe else {
             return Ok(true);
         };
-        if self.general.has_reply(ticket) {
+        if self.general.has_reply(*ticket) {
             self.pending_probe = None;
             return Ok(true);
         }
-        if sent_at.elapsed() < QMP_TIMEOUT {
+        if !deadline.is_over() {
             return Ok(false);
         }
         Err(QmpError::Timeout {
@@ -267,10 +268,10 @@ impl Monitor {
     /// Waits until QEMU has reached the gate.
     fn wait_at(&mut self, gate: &StateGate) -> Result<(), QmpError> {
         let sent_at = Instant::now();
-        let mut deadline = sent_at + QMP_TIMEOUT;
+        let mut deadline = Deadline::after(QMP_TIMEOUT);
         gate.await_writer()?;
         loop {
-            let remaining = deadline.saturating_duration_since(Instant::now());
+            let remaining = deadline.next_step();
             let timeout = Timespec::try_from(remaining).map_err(io::Error::other)?;
             let mut ready = [
                 PollFd::new(gate, PollFlags::IN),
@@ -290,7 +291,7 @@ impl Monitor {
             }
             if remaining.is_zero() {
                 if self.should_wait(sent_at) {
-                    deadline += QMP_TIMEOUT;
+                    deadline = Deadline::after(QMP_TIMEOUT);
                     continue;
                 }
                 return Err(QmpError::Timeout {

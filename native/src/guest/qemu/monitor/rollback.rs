@@ -1,7 +1,6 @@
 //! Stops a follower and loads a device state into it, without waiting for QEMU.
 
 use std::os::fd::{AsFd, BorrowedFd};
-use std::time::Instant;
 
 use serde_json::{Value, json};
 
@@ -12,6 +11,7 @@ use crate::guest::GuestEvent;
 use crate::guest::error::{GuestError, call};
 use crate::guest::qemu::qmp::{QmpError, Ticket};
 use crate::limits::QMP_TIMEOUT;
+use crate::support::deadline::Deadline;
 
 const LOAD: &str = "snapshot-load";
 /// The name of the block node and of the job.
@@ -21,8 +21,8 @@ const NAME: &str = "rollback";
 #[derive(Debug)]
 pub(crate) struct Rollback {
     image: SnapshotImage,
-    /// The incomplete request, and the time at which it was sent.
-    request: Option<(Request, Instant)>,
+    /// The incomplete request.
+    request: Option<(Request, Deadline)>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -55,7 +55,7 @@ impl Rollback {
     pub(crate) fn request_stop(&mut self, monitor: &mut Monitor) -> Result<(), QmpError> {
         if std::mem::take(&mut monitor.running) {
             let ticket = monitor.run_control.send_unawaited(STOP, &Value::Null)?;
-            self.request = Some((Request::Stop(ticket), Instant::now()));
+            self.request = Some((Request::Stop(ticket), Deadline::after(QMP_TIMEOUT)));
         }
         Ok(())
     }
@@ -77,7 +77,7 @@ impl Rollback {
         self.image.set_state(device_state);
         let arguments = json!({"job-id": NAME, "tag": TAG, "vmstate": NAME, "devices": [NAME]});
         monitor.run_control.send_unawaited(LOAD, &arguments)?;
-        self.request = Some((Request::Load, Instant::now()));
+        self.request = Some((Request::Load, Deadline::after(QMP_TIMEOUT)));
         Ok(())
     }
 
@@ -92,17 +92,17 @@ impl Rollback {
         if monitor.general.is_suspended() {
             return Err(stopped_by_itself("suspended to RAM"));
         }
-        let (command, sent_at) = match self.request {
+        let (command, deadline) = match &mut self.request {
             None => return Ok(true),
-            Some((Request::Stop(ticket), _)) if monitor.run_control.has_reply(ticket) => {
+            Some((Request::Stop(ticket), _)) if monitor.run_control.has_reply(*ticket) => {
                 self.request = None;
                 return Ok(true);
             }
-            Some((Request::Stop(_), sent_at)) => (STOP, sent_at),
-            Some((Request::Load, sent_at)) => (LOAD, sent_at),
+            Some((Request::Stop(_), deadline)) => (STOP, deadline),
+            Some((Request::Load, deadline)) => (LOAD, deadline),
         };
-        let waited = sent_at.elapsed();
-        if waited >= QMP_TIMEOUT {
+        if deadline.is_over() {
+            let waited = QMP_TIMEOUT;
             return Err(QmpError::Timeout { command, waited }.into());
         }
         Ok(false)

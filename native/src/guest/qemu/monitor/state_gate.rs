@@ -16,11 +16,13 @@ use std::cell::{Cell, RefCell};
 use std::ffi::CString;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
-use std::time::Instant;
+use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{Mode, OFlags};
 use rustix::pipe::{PipeFlags, fcntl_setpipe_size, pipe_with};
+
+use crate::support::deadline::Deadline;
 
 use crate::guest::error::{GuestError, call};
 use crate::limits::{DEVICE_STATE_GATE_BYTES, DEVICE_STATE_PIPE_BYTES};
@@ -136,7 +138,8 @@ impl StateGate {
     ///
     /// # Errors
     /// `FileTooLarge` if it does not fit, `TimedOut` at the deadline.
-    pub fn read(&self, into: &mut [u8], deadline: Instant) -> io::Result<usize> {
+    pub fn read(&self, into: &mut [u8], timeout: Duration) -> io::Result<usize> {
+        let mut deadline = Deadline::after(timeout);
         let mut length = 0;
         loop {
             if length == into.len() {
@@ -148,7 +151,7 @@ impl StateGate {
                     return Ok(length);
                 }
                 Ok(count) => length += count,
-                Err(rustix::io::Errno::AGAIN) => self.wait(deadline)?,
+                Err(rustix::io::Errno::AGAIN) => self.wait(deadline.next_step())?,
                 Err(rustix::io::Errno::INTR) => {}
                 Err(error) => return Err(error.into()),
             }
@@ -176,14 +179,13 @@ impl StateGate {
         }
     }
 
-    fn wait(&self, deadline: Instant) -> io::Result<()> {
-        let left = deadline.saturating_duration_since(Instant::now());
+    fn wait(&self, left: Duration) -> io::Result<()> {
         let timeout = Timespec::try_from(left).map_err(io::Error::other)?;
         match poll(
             &mut [PollFd::new(&self.reader, PollFlags::IN)],
             Some(&timeout),
         ) {
-            Ok(0) => Err(io::ErrorKind::TimedOut.into()),
+            Ok(0) if left.is_zero() => Err(io::ErrorKind::TimedOut.into()),
             Ok(_) | Err(rustix::io::Errno::INTR) => Ok(()),
             Err(error) => Err(error.into()),
         }
@@ -201,11 +203,9 @@ mod tests {
     use super::*;
     use std::io::Write;
     use std::sync::atomic::{AtomicBool, Ordering};
-    use std::time::Duration;
+    use std::time::Instant;
 
-    fn test_deadline() -> Instant {
-        Instant::now() + Duration::from_secs(60)
-    }
+    const TIMEOUT: Duration = Duration::from_secs(60);
 
     /// Imitates QEMU: opens the pipe by path, writes, closes, then sets `finished`.
     fn save(
@@ -273,7 +273,7 @@ mod tests {
             assert!(gate.holds().expect("poll") && !FINISHED.load(Ordering::SeqCst));
             gate.verify_and_open(7).expect("held until now");
             let mut into = vec![0; bytes + 1];
-            let length = gate.read(&mut into, test_deadline()).expect("read");
+            let length = gate.read(&mut into, TIMEOUT).expect("read");
             assert_eq!(into[..length], state);
             assert!(!gate.holds().expect("poll"));
             // The writer may finish after the reader has seen end of file.
@@ -291,12 +291,12 @@ mod tests {
             let saving = save(&gate, vec![7; bytes], &FINISHED);
             reached(&gate);
             gate.verify_and_open(7).expect("held until now");
-            let deadline = test_deadline();
+            let deadline = Instant::now() + TIMEOUT;
             while is_known && gate.holds().expect("poll") {
                 assert!(Instant::now() < deadline, "the writer waits for a reader");
                 std::thread::yield_now();
             }
-            let length = gate.read(&mut vec![0; bytes + 1], deadline).expect("read");
+            let length = gate.read(&mut vec![0; bytes + 1], TIMEOUT).expect("read");
             assert_eq!(length, bytes);
             saving.join().expect("written");
         }
@@ -325,9 +325,7 @@ mod tests {
         let gate = StateGate::create().expect("pipe");
         save(&gate, vec![1; 100], &FINISHED);
         reached(&gate);
-        let error = gate
-            .read(&mut [0; 50], test_deadline())
-            .expect_err("too large");
+        let error = gate.read(&mut [0; 50], TIMEOUT).expect_err("too large");
         assert_eq!(error.kind(), io::ErrorKind::FileTooLarge);
 
         let gate = StateGate::create().expect("pipe");
@@ -337,7 +335,7 @@ mod tests {
             .open(path)
             .expect("opened");
         let error = gate
-            .read(&mut [0; 50], Instant::now())
+            .read(&mut [0; 50], Duration::ZERO)
             .expect_err("the writer is idle");
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
     }

@@ -94,8 +94,7 @@ fn power_off_during_a_save_is_reported_when_the_save_returns() {
     assert_eq!(monitor.next_event(), Some(GuestEvent::PoweredOff));
     assert!(gate.holds().expect("poll") && monitor.is_saving());
     gate.open().expect("opened");
-    let deadline = Instant::now() + timeout;
-    assert_eq!(gate.read(&mut [0; 10_000], deadline).expect("read"), 9000);
+    assert_eq!(gate.read(&mut [0; 10_000], timeout).expect("read"), 9000);
     monitor.finish_save(None).expect("complete state");
     drop(monitor);
     let (received, _) = qemu.join().expect("qemu");
@@ -147,8 +146,7 @@ fn resume_event_and_known_trailer_confirm_a_save() {
             .stop_and_save(AfterSave::Resume, &gate)
             .expect("saved");
         gate.open().expect("opened");
-        let deadline = Instant::now() + timeout;
-        let length = gate.read(&mut state, deadline).expect("read");
+        let length = gate.read(&mut state, timeout).expect("read");
         monitor.finish_save(state[..length].last_chunk().copied())
     };
     saved().expect("confirmed by the reply");

@@ -64,7 +64,7 @@ impl Devices for Guest {
     }
 
     fn read_device_state(&mut self, into: &mut [u8]) -> Result<usize, GuestError> {
-        let read = self.gate.read(into, Instant::now() + QMP_TIMEOUT);
+        let read = self.gate.read(into, QMP_TIMEOUT);
         let length = read.map_err(call("reading the guest's device state"))?;
         self.state_trailer = into[..length].last_chunk().copied();
         Ok(length)
@@ -158,7 +158,7 @@ impl Guest {
         while self.monitor.is_saving() {
             let mut discarded = [0; 16 << 10];
             self.gate.open().map_err(call("fcntl(F_SETPIPE_SZ)"))?;
-            let read = self.gate.read(&mut discarded, Instant::now() + QMP_TIMEOUT);
+            let read = self.gate.read(&mut discarded, QMP_TIMEOUT);
             match read {
                 Ok(_) => self.monitor.finish_save(None)?,
                 Err(error) if error.kind() == io::ErrorKind::FileTooLarge => {}

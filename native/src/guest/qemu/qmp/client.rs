@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::io::{self, Write};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
@@ -13,6 +13,7 @@ use serde_json::Value;
 use super::message::Line;
 use crate::guest::GuestEvent;
 use crate::limits::{QMP_LINE_MAX_BYTES, QMP_READ_BYTES, QMP_TIMEOUT};
+use crate::support::deadline::Deadline;
 
 /// A QMP failure. QEMU is unusable after any error except [`QmpError::Refused`].
 #[derive(Debug, thiserror::Error)]
@@ -103,9 +104,9 @@ impl Qmp {
             is_running: false,
             is_suspended: false,
         };
-        let deadline = Instant::now() + timeout;
+        let mut deadline = Deadline::after(timeout);
         loop {
-            match qmp.next_line(deadline)? {
+            match qmp.next_line(&mut deadline)? {
                 Some(Line::Greeting) => break,
                 Some(_) => {}
                 None => {
@@ -158,13 +159,13 @@ impl Qmp {
     /// # Errors
     /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn wait(&mut self, ticket: Ticket, command: &'static str) -> Result<Value, QmpError> {
-        let deadline = Instant::now() + QMP_TIMEOUT;
+        let mut deadline = Deadline::after(QMP_TIMEOUT);
         if self.has_reply(ticket) {
             // An earlier call consumed the reply and would have returned any error.
             return Ok(Value::Null);
         }
         loop {
-            let Some(line) = self.next_line(deadline)? else {
+            let Some(line) = self.next_line(&mut deadline)? else {
                 return Err(QmpError::Timeout {
                     command,
                     waited: QMP_TIMEOUT,
@@ -188,9 +189,9 @@ impl Qmp {
         ticket: Ticket,
         command: &'static str,
     ) -> Result<bool, QmpError> {
-        let deadline = Instant::now() + QMP_TIMEOUT;
+        let mut deadline = Deadline::after(QMP_TIMEOUT);
         while !self.is_running && !self.has_reply(ticket) {
-            let Some(line) = self.next_line(deadline)? else {
+            let Some(line) = self.next_line(&mut deadline)? else {
                 return Err(QmpError::Timeout {
                     command,
                     waited: QMP_TIMEOUT,
@@ -216,9 +217,9 @@ impl Qmp {
     /// # Errors
     /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn wait_for_wake_up(&mut self, command: &'static str) -> Result<(), QmpError> {
-        let deadline = Instant::now() + QMP_TIMEOUT;
+        let mut deadline = Deadline::after(QMP_TIMEOUT);
         while self.is_suspended {
-            let line = self.next_line(deadline)?.ok_or(QmpError::Timeout {
+            let line = self.next_line(&mut deadline)?.ok_or(QmpError::Timeout {
                 command,
                 waited: QMP_TIMEOUT,
             })?;
@@ -237,7 +238,7 @@ impl Qmp {
     /// # Errors
     /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn pump(&mut self) -> Result<(), QmpError> {
-        while let Some(line) = self.next_line(Instant::now())? {
+        while let Some(line) = self.next_line(&mut Deadline::after(Duration::ZERO))? {
             self.dispatch(line, None)?;
         }
         Ok(())
@@ -258,7 +259,7 @@ impl Qmp {
         timeout: Duration,
         wanted: impl Fn(&GuestEvent) -> bool,
     ) -> Result<GuestEvent, QmpError> {
-        let deadline = Instant::now() + timeout;
+        let mut deadline = Deadline::after(timeout);
         loop {
             let found = self
                 .events
@@ -268,7 +269,7 @@ impl Qmp {
             if let Some(event) = found {
                 return Ok(event);
             }
-            let Some(line) = self.next_line(deadline)? else {
+            let Some(line) = self.next_line(&mut deadline)? else {
                 return Err(QmpError::Timeout {
                     command: name,
                     waited: timeout,
@@ -291,14 +292,14 @@ impl Qmp {
     }
 
     fn flush(&mut self, command: &'static str) -> Result<(), QmpError> {
-        let deadline = Instant::now() + QMP_TIMEOUT;
+        let mut deadline = Deadline::after(QMP_TIMEOUT);
         let mut sent = 0;
         while sent < self.request.len() {
             let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
             match send(&self.socket, &self.request[sent..], flags) {
                 Ok(count) => sent += count,
                 Err(Errno::AGAIN) => {
-                    if !self.poll(PollFlags::OUT, deadline)? {
+                    if !self.poll(PollFlags::OUT, &mut deadline)? {
                         return Err(QmpError::Timeout {
                             command,
                             waited: QMP_TIMEOUT,
@@ -353,7 +354,7 @@ impl Qmp {
     }
 
     /// The next complete line, or `None` at the deadline.
-    fn next_line(&mut self, deadline: Instant) -> Result<Option<Line>, QmpError> {
+    fn next_line(&mut self, deadline: &mut Deadline) -> Result<Option<Line>, QmpError> {
         loop {
             if let Some(length) = self.received[self.consumed..]
                 .iter()
@@ -374,7 +375,7 @@ impl Qmp {
                 Ok((0, _)) => return Err(QmpError::Closed),
                 Ok((count, _)) => self.received.extend_from_slice(&chunk[..count]),
                 // Skip poll(2) for nonblocking reads, because most of them happen during a checkpoint pause.
-                Err(Errno::AGAIN) if Instant::now() >= deadline => return Ok(None),
+                Err(Errno::AGAIN) if deadline.is_over() => return Ok(None),
                 Err(Errno::AGAIN) => {
                     if !self.poll(PollFlags::IN, deadline)? {
                         return Ok(None);
@@ -387,13 +388,14 @@ impl Qmp {
     }
 
     /// Waits for `flags`; false at the deadline.
-    fn poll(&self, flags: PollFlags, deadline: Instant) -> Result<bool, QmpError> {
+    fn poll(&self, flags: PollFlags, deadline: &mut Deadline) -> Result<bool, QmpError> {
         loop {
-            let left = deadline.saturating_duration_since(Instant::now());
+            let left = deadline.next_step();
             let timeout = Timespec::try_from(left).map_err(io::Error::other)?;
             match poll(&mut [PollFd::new(&self.socket, flags)], Some(&timeout)) {
-                Ok(ready) => return Ok(ready > 0),
-                Err(Errno::INTR) => {}
+                Ok(0) if left.is_zero() => return Ok(false),
+                Ok(0) | Err(Errno::INTR) => {}
+                Ok(_) => return Ok(true),
                 Err(error) => return Err(socket_error(error)),
             }
         }

@@ -119,9 +119,7 @@ impl Devices for Guest {
     fn end_capture(&mut self) -> Result<(), GuestError> {
         let qemu = &mut self.instance.qemu;
         qemu.gate.verify_and_open(qemu.child.id())?;
-        let read = qemu
-            .gate
-            .read(&mut self.save.qemu, Instant::now() + QMP_TIMEOUT);
+        let read = qemu.gate.read(&mut self.save.qemu, QMP_TIMEOUT);
         self.save.qemu_bytes = read.map_err(call("reading the guest's device state"))?;
         qemu.monitor.finish_save(None)?;
         self.instance.capture.take_failure()?;
