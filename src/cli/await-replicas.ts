@@ -105,6 +105,7 @@ async function readWaits(env: Environment): Promise<ReadonlyMap<string, Wait>> {
     return new Map(waits.filter(([, wait]) => wait !== undefined));
   } catch (error) {
     say(`failed to check for replicas: ${messageOf(error)}`);
-    return new Map();
+    // The short wait for a returning node also serves to repeat the query.
+    return new Map(guests.map(({ resource }) => [resource, 'rejoin']));
   }
 }
