@@ -19,6 +19,9 @@ const PAGES = {
   doctor: 'docs/monitoring.md',
   top: 'docs/monitoring.md',
   drill: 'docs/operations.md',
+  backup: 'docs/backup.md',
+  resize: 'docs/changes.md',
+  'status with a fault': 'docs/troubleshooting.md',
 } as const;
 type Command = keyof typeof PAGES;
 
@@ -60,12 +63,18 @@ async function capture(guest: ProtectedGuest): Promise<Record<Command, string>> 
   const top = await topScreen(primary);
   const status = await transcript(primary, 'kemari status');
   const doctor = await transcript(primary, 'kemari doctor');
+  const backup = await transcript(primary, 'kemari backup vm1 /srv/monday');
+  const resize = await transcript(primary, 'kemari resize vm1 vda 2G');
   await lab.idle(primary.name);
   const drill = await withRemoteShell(guest, secondary, () =>
     transcript(primary, 'kemari drill vm1 --yes', RSH_OPTION),
   );
   await traffic.stop();
-  return { tune, status, doctor, top, drill };
+  const other = guest.other(await guest.protected());
+  await primary.run(['pcs', 'node', 'standby', other, '--wait'], WAIT);
+  await guest.state(guest.other(other), ['solo']);
+  const fault = await transcript(lab.node(guest.other(other)), 'kemari status vm1');
+  return { tune, status, doctor, top, drill, backup, resize, 'status with a fault': fault };
 }
 
 /** Replaces the code block after the command's marker, or adds one. */
