@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { beginSlowAction } from '../../lab/slow-action.js';
 import { assertConnectionIntact } from '../../lab/traffic/answers.js';
 import { Traffic } from '../../lab/traffic/traffic.js';
-import { SplitBrainDetector } from '../../scenarios/split-brain-detector.js';
+import { OutputMonitor } from '../../scenarios/output-monitor.js';
 import { beginCondition } from './conditions.js';
 import { beginFault } from './faults.js';
 import type { NodeRole, Scenario } from './scenario.js';
@@ -27,7 +27,7 @@ export async function play(
   const { guest, lab } = site;
   const cast = await site.cast(scenario);
   const traffic = await Traffic.start(lab, { interval_us: INTERVAL_US });
-  const detector = await SplitBrainDetector.since(guest);
+  const monitor = await OutputMonitor.start(guest);
   const endings = [];
   for (const condition of scenario.conditions) endings.push(await beginCondition(site, cast, condition));
   const waits = async () =>
@@ -60,8 +60,9 @@ export async function play(
   const unsettled = await failureOf(recover(endings));
   const broken = await failureOf(traffic.answered(3, ANSWER_TIMEOUT_MS));
   const verdict = await traffic.stop();
+  const doubled = await failureOf(monitor.check());
   if (!broken || verdict.answers_repeated > 0) assertConnectionIntact(verdict);
-  if (!unsettled) await detector.check();
+  if (doubled && !unsettled) throw doubled;
 
   const isGuestLost = (await guest.coldBoots()) > boots || unsettled !== undefined;
   const lost: Outcome['lost'] = broken
