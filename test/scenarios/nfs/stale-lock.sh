@@ -1,6 +1,6 @@
 #!/bin/bash
-# Runs in the host VM. A client of NFS version 3 dies while it has QEMU's lock of an image. Prints whether a second client
-# can open the image before and after each remedy.
+# Runs in the host VM. A client of NFS version 3 dies while it has QEMU's lock of an image. Prints whether the server
+# keeps that lock after each remedy, and whether a live client keeps its own.
 set -euo pipefail
 modprobe --all nfsd nfsv3
 ip link add san up type bridge
@@ -29,7 +29,8 @@ on 3 "mount -t nfsd nfsd /proc/fs/nfsd; touch /var/lib/nfs/etab; exportfs -o rw 
 	rpc.mountd; $start_server; sm-notify -f" >/dev/null
 for n in 1 2; do on "$n" 'mount -t nfs -o vers=3 10.77.4.3:/var/tmp/export /mnt'; done
 
-state() { if on 2 "qemu-io -f qcow2 -c quit /mnt/$1" >&2; then echo free; else echo locked; fi; }
+# The server's own table counts. The lockd of Linux 6.12.117 does not report a read lock to another client's F_GETLK.
+state() { if on 3 "qemu-io -f qcow2 -c quit /var/tmp/export/$1" >&2; then echo free; else echo locked; fi; }
 # The holder stays alive, because its exit would release the lock.
 die_with_lock() {
 	on 1 "qemu-nbd --fork -t -f qcow2 -k /run/$1.sock /mnt/$1" >/dev/null 2>&1
@@ -51,8 +52,7 @@ echo "dead again: $(state b.img)"
 on 3 "rpc.nfsd 0; $start_server; sm-notify -f" >/dev/null
 sleep 12
 echo "server restarted: $(state b.img)"
-# The client would also refuse the image from its own table of locks, so ask the server.
-if on 3 "qemu-io -f qcow2 -c quit /var/tmp/export/live.img" >&2; then echo "live client: free"; else echo "live client: locked"; fi
+echo "live client: $(state live.img)"
 
 # A mount without its server would keep the host VM from powering off.
 ip link set nfs1 master san
