@@ -26,7 +26,10 @@ import { digestOf } from './survey-host.js';
 import { dumpDomain, readDomainState } from './virsh.js';
 import { describeVirtualDomain, exclusiveMounts, isUnmanaged, virtualDomains } from './virtual-domain.js';
 
-export interface AdoptRequest extends Pick<AdoptEvidence, 'resource' | 'import_options' | 'chosen'> {
+export interface AdoptRequest extends Pick<
+  AdoptEvidence,
+  'resource' | 'import_options' | 'chosen' | 'named'
+> {
   /** A domain or a VirtualDomain resource, as the operator has named it. */
   readonly name: string;
   readonly choices: ImportChoices;
@@ -40,7 +43,7 @@ export interface Observation {
 
 /** @throws AgentError if the domain cannot be imported, or a node does not answer */
 export async function observe(session: Session, request: AdoptRequest): Promise<Observation> {
-  const { name, resource, choices, import_options, chosen } = request;
+  const { name, resource, choices, import_options, chosen, named } = request;
   const [cib, status] = await Promise.all([cibConfiguration(), clusterStatus()]);
   const nodes = namesOfNodes(cib);
   const obstacles = [
@@ -89,7 +92,7 @@ export async function observe(session: Session, request: AdoptRequest): Promise<
     ...duplicates.filter(({ kind }) => kind === 'disk').map((one) => one.text),
   ];
   const evidence: AdoptEvidence = {
-    ...{ resource, vm, had_tpm, bases, import_options, chosen, cluster_problems, own },
+    ...{ resource, vm, had_tpm, bases, import_options, chosen, named, cluster_problems, own },
     others: all.filter((report) => report !== own),
     saved: { text, digest: digestOf(text) },
     config_digest: digestOf(xml),

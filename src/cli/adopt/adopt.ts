@@ -104,6 +104,7 @@ function requestOf(
       ...(qemu_commandline ? ['--allow-qemu-commandline'] : []),
       ...(force ? ['--force'] : []),
     ],
+    named: typeof values.disk_mode === 'string' ? [] : [...values.disk_mode.keys()],
     chosen: (disk) => answers.get(disk) ?? diskModeOf(disk, values),
   };
 }

@@ -24,6 +24,8 @@ export interface DiskEvidence {
   readonly others: readonly AdoptReport[];
   /** The operator's choice for a disk. */
   readonly chosen: (disk: string) => DiskMode;
+  /** The disks that `--disk-mode` names. */
+  readonly named: readonly string[];
   /** See {@link exclusiveMounts}. */
   readonly exclusive_mounts: readonly string[];
 }
@@ -33,7 +35,7 @@ type Peer = DiskReport & { readonly node: string };
 
 const SINGLE_STEPS = 'follow "The single steps" in docs/migrating.md';
 
-export function planDisks({ disks, own, others, chosen, exclusive_mounts }: DiskEvidence): DiskPlan {
+export function planDisks({ disks, own, others, chosen, named, exclusive_mounts }: DiskEvidence): DiskPlan {
   const [modes, unknown, steps, reasons] = [
     new Map<string, DiskMode>(),
     [] as Disk[],
@@ -41,6 +43,9 @@ export function planDisks({ disks, own, others, chosen, exclusive_mounts }: Disk
     [] as string[],
   ];
   const needed = new Map<string, number>();
+  for (const name of named)
+    if (!disks.some((disk) => disk.name === name && !disk.read_only))
+      reasons.push(`--disk-mode names ${name}, which is no writable disk of the VM: remove it`);
   for (const disk of disks.filter(({ read_only }) => !read_only)) {
     const [path, here, choice] = [nameOfSource(disk.source), own.host.disks[disk.name], chosen(disk.name)];
     const refuse = (why: string) => reasons.push(`disk ${disk.name}: ${path} ${why}`);

@@ -1,5 +1,7 @@
 // Reads what this node holds of a VM. The resource may already be deleted.
 import { existsSync } from 'node:fs';
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
 import { findChangedImage } from '../../actions/offline/publish-replaced.js';
 import type { ResourcePaths } from '../../common/paths.js';
 import { locateStores } from '../../config/device-store.js';
@@ -7,6 +9,8 @@ import { readVm } from '../../config/read-config.js';
 import { isBlank, replicatedDisks } from '../../config/replicated-disks.js';
 import { conversionRecord } from '../../config/tpm-file.js';
 import { nameOfSource } from '../../domain/disk-source.js';
+import type { Vm } from '../../domain/vm.js';
+import { resolvePath } from '../../host/mounts.js';
 import { valuesOf, withTexts, type ParameterTexts } from '../../pacemaker/parameter-texts.js';
 import { vmResources } from '../../pacemaker/resources.js';
 import { cibConfiguration } from '../../pacemaker/tools.js';
@@ -23,6 +27,27 @@ export async function lastParameters({ resource, state_dir }: ResourcePaths): Pr
   if (record) return record.values;
   const configured = vmResources(await cibConfiguration()).find(({ id }) => id === resource);
   return Object.fromEntries(configured?.parameters ?? []);
+}
+
+/** The state directory. If the operator keeps a disk of the VM in it, only its other entries. */
+export async function removableIn(
+  state_dir: string,
+  vm: Pick<Vm, 'disks' | 'nvram'> | undefined,
+): Promise<string[]> {
+  const named = [
+    ...(vm?.disks ?? []).map(({ source }) => nameOfSource(source)),
+    vm?.nvram?.path ?? [],
+  ].flat();
+  const kept = [...named, ...(await Promise.all(named.map(resolvePath)))];
+  const holdsDisk = async (path: string) => {
+    const prefixes = [path, await resolvePath(path)];
+    return kept.some((disk) => prefixes.some((prefix) => `${disk}/`.startsWith(`${prefix}/`)));
+  };
+  if (!existsSync(state_dir) || !(await holdsDisk(state_dir))) return [state_dir];
+  const removable: string[] = [];
+  for (const name of await readdir(state_dir))
+    if (!(await holdsDisk(join(state_dir, name)))) removable.push(join(state_dir, name));
+  return removable;
 }
 
 export async function surveyCopies(paths: ResourcePaths): Promise<CopiesReport> {
@@ -51,6 +76,8 @@ export async function surveyCopies(paths: ResourcePaths): Promise<CopiesReport> 
     is_inconsistent: await hasInconsistentDisk(paths),
     is_restoring: isRestoreIncomplete(paths),
     changed_disk: changed ?? null,
-    records: [...tpm, state_dir, savedPath(resource)].filter((path) => existsSync(path)),
+    records: [...tpm, ...(await removableIn(state_dir, vm)), savedPath(resource)].filter((path) =>
+      existsSync(path),
+    ),
   };
 }

@@ -38,7 +38,7 @@ function plan(changes: Partial<AdoptEvidence>) {
   return planAdoption({
     ...{ resource: 'vm1', vm: VM, had_tpm: false, bases: [], import_options: [], config_digest: 'config' },
     ...{ saved: { text: '', digest: 'saved' }, has_virtual_domain: false, had_virtual_domain: false },
-    ...{ cluster_problems: [], exclusive_mounts: [], chosen: () => 'auto' },
+    ...{ cluster_problems: [], exclusive_mounts: [], named: [], chosen: () => 'auto' },
     ...own({}),
     ...other({}),
     ...changes,
@@ -113,6 +113,7 @@ test.each<[string, Partial<AdoptEvidence>]>([
   ['has another size on n2', disks(disk({}), disk({ identity: 'b', is_blank: true, bytes: 512 }))],
   ['does not fit on n2', disks(disk({}), disk(null, { free_bytes: 512 }))],
   ['counts as blank', disks(disk({ is_blank: true }), disk(null))],
+  ['--disk-mode names vdz', { named: ['vda', 'vdz'] }],
   ['is on DRBD', disks(disk({ is_on_drbd: true }), disk(null))],
   ['mounts on one node at a time', { ...disks(disk({}), disk(null)), exclusive_mounts: ['/'] }],
   ['n2: the replica needs 256 MiB', other({ available_mib: 255 })],
