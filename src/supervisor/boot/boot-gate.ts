@@ -22,7 +22,7 @@ import { leaveFailure, nextFailure, takeFailure, type FailedBoot } from './faile
 import { hasForeignReplica } from './foreign-replica.js';
 
 const STALE_LOCK_REMEDY =
-  'if the lock belongs to a failed host, start that host, or restart the NFS server (systemctl restart nfs-server && sm-notify -f); otherwise stop the program that has it';
+  'if the lock belongs to a failed host, start that host, or restart the NFS server (systemctl restart nfs-server), which drops all locks; otherwise stop the program that has it';
 
 /** Returns why the cluster state forbids a cold boot on this node. */
 type ClusterCheck = () => Promise<string | undefined>;

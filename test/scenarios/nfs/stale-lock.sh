@@ -1,6 +1,6 @@
 #!/bin/bash
 # Runs in the host VM. A client of NFS version 3 dies while it has QEMU's lock of an image. Prints whether the server
-# keeps that lock after each remedy, and whether a live client keeps its own.
+# keeps that lock after each remedy, and whether a live client loses its own.
 set -euo pipefail
 modprobe --all nfsd nfsv3
 ip link add san up type bridge
@@ -49,8 +49,7 @@ on 2 "qemu-nbd --fork -t -f qcow2 -k /run/live.sock /mnt/live.img" >/dev/null 2>
 die_with_lock b.img
 echo "dead again: $(state b.img)"
 # These are the commands of nfs-server.service.
-on 3 "rpc.nfsd 0; $start_server; sm-notify -f" >/dev/null
-sleep 12
+on 3 "rpc.nfsd 0; $start_server"
 echo "server restarted: $(state b.img)"
 echo "live client: $(state live.img)"
 

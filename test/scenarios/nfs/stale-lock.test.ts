@@ -20,6 +20,6 @@ test("a dead host's lock stays until that host starts or the server restarts", a
     'host started: free',
     'dead again: locked',
     'server restarted: free',
-    'live client: locked',
+    'live client: free',
   ]);
 });
