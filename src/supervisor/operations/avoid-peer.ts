@@ -71,10 +71,11 @@ export class PeerAvoider {
 
   /** @param delay undefined for protect=false */
   async #avoid({ generation, peer }: EngineStatus, delay: Delay | undefined): Promise<void> {
-    const { paths, log } = this.#parts;
+    const { paths, store, log } = this.#parts;
     const last = this.#attempt;
     if (last?.generation === generation && monotonic() - last.at < limits.avoid_retry_ms) return;
-    if (!(await hasQuorum())) return;
+    // A demote that has begun during the query counts on the replica.
+    if (!(await hasQuorum()) || store.model.operations.length > 0) return;
     await withEngine(paths.engine_socket, (client) => client.avoidPeer());
     this.#attempt = { generation, at: monotonic() };
     const trouble = delay && describeDelay(delay, peer.node ?? 'the secondary').reason;
