@@ -16,7 +16,10 @@ export function describeInstance(status: InstanceStatus, isVerbose = false): str
     ? engineRows(engine, frozen_since_ms)
     : [['state', phase === 'none' ? 'not running' : phase]];
   rows.push(...settingRows(status), ...supervisorRows(status));
-  const shown = rows.filter(([, , is_detail = false]) => isVerbose || !is_detail);
+  const isInNote = (value: string) => status.monitor?.reason?.includes(value) === true;
+  const shown = rows.filter(
+    ([name, value, is_detail = name === 'last error' && isInNote(value)]) => isVerbose || !is_detail,
+  );
   if (shown.length === 0) return '';
   const heading = [resource, node].filter(Boolean).join(' on ');
   return [heading, ...shown.map(([name, value]) => `  ${name.padEnd(12)} ${value}`)]

@@ -117,3 +117,11 @@ test('status shows that the ports could not be inspected', () => {
   const lines = describeInstance({ resource: 'vm1', node: 'n1', engine }).split('\n');
   expect(lines).toContain('  network      not checked: no database');
 });
+
+test('an error that the note repeats stands once', () => {
+  const engine = { ...primary, last_error: 'cannot reach n2' };
+  const monitor = { code: 191, recurring: 191, first: 8, reason: 'no replica: cannot reach n2' };
+  const status = { resource: 'vm1', node: 'n1', engine };
+  expect(describeInstance({ ...status, monitor }).match(/cannot reach n2/g)).toHaveLength(1);
+  expect(describeInstance(status)).toMatch(/last error +cannot reach n2/);
+});
