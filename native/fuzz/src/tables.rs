@@ -19,6 +19,7 @@ pub fn run(data: &[u8]) {
             let own = Own {
                 nvram: video > 0,
                 tpm: video > 0,
+                synic_pages: 0,
                 ram: 256 << 20,
                 video,
             };

@@ -22,6 +22,8 @@
 
 mod corrector;
 mod page;
+mod vcpu;
 
 pub use corrector::{ClockCorrector, Reading, Timestamp, forward_ns};
 pub use page::{HEADER_BYTES, INTERFACES, PAGE_BYTES, Page};
+pub use vcpu::{Field, Query, Record, SYNIC_PAGE_BYTES, VCPUS, Vcpu};

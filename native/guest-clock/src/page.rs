@@ -2,8 +2,10 @@
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
-/// Size of the shared mapping, which starts with a [`Page`].
-pub const PAGE_BYTES: usize = 4096;
+use crate::vcpu::{VCPUS, Vcpu};
+
+/// Size of the shared mapping, which starts with a [`Page`]. Only the parts in use take memory.
+pub const PAGE_BYTES: usize = size_of::<Page>().next_multiple_of(4096);
 
 /// Maximum number of network interfaces per guest.
 pub const INTERFACES: usize = 8;
@@ -13,7 +15,7 @@ pub const INTERFACES: usize = 8;
 pub const HEADER_BYTES: usize = 10;
 
 /// The shared state, initially zero. Each field has one writer. Times are this host's `CLOCK_MONOTONIC` in nanoseconds.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 #[repr(C)]
 pub struct Page {
     catch_up_max_ns: AtomicU64,
@@ -27,6 +29,10 @@ pub struct Page {
     reloads: AtomicU64,
     started_reloads: AtomicU64,
     internal_errors: AtomicU64,
+    created_vcpus: AtomicU32,
+    synic_pages: AtomicU32,
+    loading_records: AtomicU32,
+    vcpus: [Vcpu; VCPUS],
 }
 
 impl Page {
@@ -137,6 +143,34 @@ impl Page {
     pub fn internal_errors(&self) -> u64 {
         self.internal_errors.load(Ordering::Acquire)
     }
-}
 
-const _: () = assert!(size_of::<Page>() <= PAGE_BYTES);
+    /// Returns the state of the next vCPU that KVM creates. Called in QEMU.
+    pub fn add_vcpu(&self) -> Option<&Vcpu> {
+        (self.vcpus).get(self.created_vcpus.fetch_add(1, Ordering::AcqRel) as usize)
+    }
+
+    /// Returns the vCPUs from [`Page::add_vcpu`].
+    pub fn vcpus(&self) -> &[Vcpu] {
+        &self.vcpus[..VCPUS.min(self.created_vcpus.load(Ordering::Acquire) as usize)]
+    }
+
+    /// Records that the library has found a page of a synthetic interrupt controller. Called in QEMU.
+    pub fn note_synic_page(&self) {
+        self.synic_pages.fetch_add(1, Ordering::AcqRel);
+    }
+
+    /// Returns the number of calls of [`Page::note_synic_page`].
+    pub fn synic_pages(&self) -> usize {
+        self.synic_pages.load(Ordering::Acquire) as usize
+    }
+
+    /// Sets whether the library must restore [`Vcpu::loaded`] when QEMU replaces the state of a vCPU.
+    pub fn set_loading_records(&self, is_loading: bool) {
+        (self.loading_records).store(u32::from(is_loading), Ordering::Release);
+    }
+
+    /// Returns the value from [`Page::set_loading_records`].
+    pub fn is_loading_records(&self) -> bool {
+        self.loading_records.load(Ordering::Acquire) != 0
+    }
+}

@@ -2,15 +2,28 @@
 //!
 //! The library hides the capability for coalesced I/O. Otherwise a replica's CPU could be past writes that its devices never
 //! received.
+//!
+//! It also hides the capability for exception payloads. With it, each save overwrites DR6 with the raw payload of a pending
+//! debug exception (`cpu_pre_save`, target/i386/machine.c). Without it, KVM updates DR6 or CR2 itself before QEMU reads them.
+//! The device state has the same form in both cases. Only a nested guest needs the separate payload.
+//!
+//! QEMU does not save all state of a vCPU. The library adds the rest to the vCPU's record, which the engine appends to the device
+//! state.
 
+mod apic_timer;
 mod events;
 mod kvmclock;
+mod msrs;
 mod pit;
 mod run;
+pub(crate) mod synic;
 mod tsc;
+mod vcpu;
 mod vcpu_cache;
 
 use std::ffi::{c_int, c_void};
+
+use kvm_bindings::KVM_CAP_EXCEPTION_PAYLOAD;
 
 pub(crate) use self::run::RUN;
 use crate::clock;
@@ -50,6 +63,13 @@ pub(crate) unsafe fn forward(descriptor: c_int, request: u64, argument: *mut c_v
         match request {
             // KVM would queue some device writes, and QEMU does not flush that queue before it saves the devices.
             CHECK_EXTENSION if argument.addr() == COALESCED_MMIO => 0,
+            CHECK_EXTENSION if argument.addr() == KVM_CAP_EXCEPTION_PAYLOAD as usize => 0,
+            vcpu::CREATE_VCPU => vcpu::create(descriptor, argument),
+            synic::ENABLE_CAP => {
+                // The argument starts with the number of the capability.
+                synic::note_capability(argument.cast::<u32>().read());
+                real(descriptor, request, argument)
+            }
             KVMCLOCK_CTRL if clock::last_pause().paused_ns < REPORTED_PAUSE_MIN_NS => 0,
             kvmclock::SET_CLOCK => kvmclock::set(descriptor, argument.cast()),
             pit::SET_PIT2 if pit::is_redundant(descriptor, argument.cast()) => 0,
@@ -58,11 +78,30 @@ pub(crate) unsafe fn forward(descriptor: c_int, request: u64, argument: *mut c_v
                 real(descriptor, request, argument)
             }
             events::GET_VCPU_EVENTS => events::get(descriptor, argument.cast()),
-            events::SET_VCPU_EVENTS => events::set(descriptor, argument.cast()),
-            vcpu_cache::GET_REGS | vcpu_cache::SET_REGS => {
-                vcpu_cache::note(request == vcpu_cache::GET_REGS);
+            // Each save of a vCPU has one KVM_GET_REGS, and each load has one KVM_SET_VCPU_EVENTS.
+            events::SET_VCPU_EVENTS => {
+                if let Some(record) = vcpu::loaded() {
+                    msrs::restore(descriptor, record);
+                    synic::restore(record);
+                }
+                events::set(descriptor, argument.cast())
+            }
+            vcpu_cache::GET_REGS => {
+                vcpu_cache::note(true);
+                if let Some(record) = vcpu::saved() {
+                    synic::save(record);
+                }
+                vcpu::answer_queries(descriptor);
                 real(descriptor, request, argument)
             }
+            vcpu_cache::SET_REGS => {
+                vcpu_cache::note(false);
+                events::note_registers(argument.cast());
+                real(descriptor, request, argument)
+            }
+            msrs::GET_MSRS => msrs::get(descriptor, argument.cast()),
+            apic_timer::GET_LAPIC => apic_timer::get(descriptor, argument.cast()),
+            apic_timer::SET_LAPIC => apic_timer::set(descriptor, argument.cast()),
             RUN => run::run(descriptor),
             _ => real(descriptor, request, argument),
         }

@@ -1,7 +1,8 @@
-//! Intercepts QEMU's mmap(2) calls for guest RAM and video memory.
+//! Intercepts QEMU's mmap(2) calls for guest RAM, video memory and the pages of the synthetic interrupt controller.
 
 use std::ffi::{c_int, c_long, c_void};
 
+use crate::kvm::synic;
 use crate::{dirty_log, video};
 
 /// Interposes mmap(2).
@@ -38,6 +39,10 @@ pub unsafe extern "C" fn mmap(
         && offset == 0
     {
         dirty_log::note_mapping(descriptor, address..address + bytes as u64);
+    }
+    if mapped > 0 && protection & libc::PROT_WRITE != 0 {
+        // SAFETY: the call has succeeded.
+        unsafe { synic::note_mapping(mapped as *mut c_void, bytes, flags) };
     }
     // -1 is MAP_FAILED.
     mapped as *mut c_void

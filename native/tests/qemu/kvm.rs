@@ -6,6 +6,7 @@ mod dirty_log;
 pub mod firmware;
 mod interrupts;
 pub mod oracle;
+mod vcpu_state;
 pub mod writer;
 
 use std::io::Write;

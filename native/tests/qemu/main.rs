@@ -34,6 +34,7 @@ mod journal;
 mod kvm;
 mod kvm_compare;
 mod kvm_guest;
+mod kvm_hyperv;
 mod kvm_internal_error;
 mod kvm_log;
 mod kvm_stress;

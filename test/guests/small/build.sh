@@ -18,7 +18,7 @@ modules=(
 optional_modules=(
 	virtio_scsi ahci ata_piix sd_mod sr_mod e1000e 8139cp pcnet32 xhci-pci uhci-hcd usb-storage usbhid hid-generic
 	virtio_console i6300esb ib700wdt lpc_ich iTCO_wdt pvpanic-mmio pvpanic-pci efivarfs 8021q
-	dm-crypt xts ecb xen-netfront xen-blkfront bridge veth
+	dm-crypt xts ecb xen-netfront xen-blkfront bridge veth hv_vmbus
 )
 
 say() { echo "guest: $*" >&2; }

@@ -67,7 +67,7 @@ unsafe fn write_distant(descriptor: c_int, wanted: u64) {
 }
 
 /// Returns the age of the state that QEMU is loading, capped at the catch-up limit.
-fn loaded_ago_ns() -> Option<u64> {
+pub(super) fn loaded_ago_ns() -> Option<u64> {
     let page = clock::page()?;
     let is_loading = page.paused_ns() == 0 || page.is_reloading();
     let since_ns = page.initial_stop_ns().filter(|_| is_loading)?;

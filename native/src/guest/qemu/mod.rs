@@ -17,6 +17,7 @@ mod process;
 pub mod qmp;
 mod repair;
 pub(super) mod spawn;
+mod supplement;
 mod test_restore;
 mod thread_names;
 mod tpm;

@@ -20,6 +20,17 @@ pub const COMMAND: usize = 0x500;
 pub const TICKS: usize = 0x504;
 /// Guest address of the number of boots and wake-ups.
 pub const STARTS: usize = 0x508;
+/// Guest address of the number of debug exceptions, and of interrupts with [`VECTOR`].
+pub const INTERRUPTS: usize = 0x50c;
+/// Guest address of a wrong value that one of their handlers has seen, or 0.
+pub const ERROR: usize = 0x510;
+/// Guest address of a word that [`Command::WriteInShadow`] sets before STI. The interrupt clears it.
+pub const IN_SHADOW: usize = 0x514;
+/// Guest addresses of the arguments of [`access`].
+const ADDRESS: usize = 0x518;
+const VALUE: usize = 0x520;
+/// A vector for the local APIC.
+pub const VECTOR: u64 = 0x40;
 /// Guest address of `struct pvclock_vcpu_time_info`.
 pub const PVCLOCK: usize = 0x1000;
 /// The value that [`Command::Select`] writes.
@@ -35,6 +46,15 @@ pub enum Command {
     FailEmulation,
     /// Suspends to RAM.
     Suspend,
+    /// Single-steps a loop of port writes, and checks DR6 at each trap. Never ends.
+    SingleStep,
+    /// Executes STI with an interrupt pending, and then writes to another page each time. Never ends.
+    WriteInShadow,
+    /// See [`access`].
+    ReadMsr,
+    WriteMsr,
+    Read,
+    Write,
 }
 
 global_asm!(
@@ -42,12 +62,24 @@ global_asm!(
     COMMAND = const COMMAND,
     TICKS = const TICKS,
     STARTS = const STARTS,
+    INTERRUPTS = const INTERRUPTS,
+    ERROR = const ERROR,
+    IN_SHADOW = const IN_SHADOW,
+    ADDRESS = const ADDRESS,
+    VALUE = const VALUE,
+    VECTOR = const VECTOR,
     PVCLOCK = const PVCLOCK,
     RTC_INDEX = const RTC_INDEX,
     SELECT = const Command::Select as u8,
     START_VIRTIO = const Command::StartVirtio as u8,
     FAIL_EMULATION = const Command::FailEmulation as u8,
     SUSPEND = const Command::Suspend as u8,
+    SINGLE_STEP = const Command::SingleStep as u8,
+    WRITE_IN_SHADOW = const Command::WriteInShadow as u8,
+    READ_MSR = const Command::ReadMsr as u8,
+    WRITE_MSR = const Command::WriteMsr as u8,
+    READ = const Command::Read as u8,
+    WRITE = const Command::Write as u8,
     options(att_syntax)
 );
 
@@ -95,6 +127,16 @@ pub fn execute(guest: &mut Guest, command: Command) {
     eventually("the firmware executes the command", || {
         (counter(guest, COMMAND) == 0).then_some(())
     });
+}
+
+/// Makes the guest read or write an MSR, or four bytes at a physical address. Returns the value.
+pub fn access(guest: &mut Guest, command: Command, address: u32, value: u64) -> u64 {
+    let mut bytes = value.to_le_bytes();
+    guest.ram.copy_in(ADDRESS, &address.to_le_bytes());
+    guest.ram.copy_in(VALUE, &bytes);
+    execute(guest, command);
+    guest.ram.copy_out(VALUE, &mut bytes);
+    u64::from_le_bytes(bytes)
 }
 
 /// Saves the device state as a checkpoint does. An error means that the engine would not commit it.

@@ -51,6 +51,8 @@ KEMARI_TEST_FIRMWARE:
     wrmsr
     movw $(.Ltick - KEMARI_TEST_FIRMWARE), 0x20
     movw $0xf000, 0x22
+    movl $(0xf0000000 + .Ldebug - KEMARI_TEST_FIRMWARE), 4
+    movl $(0xf0000000 + .Lapic - KEMARI_TEST_FIRMWARE), {VECTOR}*4
     port_byte 0x21, 0xff            # drop a tick from before the boot: KVM reacts only when the PIC's output rises
     port_byte 0x20, 0x11            # PIC: IRQ 0 only, at vector 8
     port_byte 0x21, 0x08
@@ -76,7 +78,28 @@ KEMARI_TEST_FIRMWARE:
     port_byte 0x70, 0
     start_virtio 2
     start_virtio 3
-1:  movb $0, {COMMAND}
+1:  mov {ADDRESS}, %ecx
+    mov {VALUE}, %eax
+    mov {VALUE}+4, %edx
+    cmp ${READ_MSR}, %bl
+    jne 1f
+    rdmsr
+1:  cmp ${WRITE_MSR}, %bl
+    jne 1f
+    wrmsr
+1:  cmp ${READ}, %bl
+    jne 1f
+    mov %fs:(%ecx), %eax
+1:  cmp ${WRITE}, %bl
+    jne 1f
+    mov %eax, %fs:(%ecx)
+1:  mov %eax, {VALUE}
+    mov %edx, {VALUE}+4
+    movb $0, {COMMAND}
+    cmp ${SINGLE_STEP}, %bl
+    je .Lsingle_step
+    cmp ${WRITE_IN_SHADOW}, %bl
+    je .Lwrite_in_shadow
     cmp ${FAIL_EMULATION}, %bl
     jne 1f
     fstps %cs:0
@@ -90,6 +113,50 @@ KEMARI_TEST_FIRMWARE:
     out %ax, %dx
 1:  hlt
     jmp 1b
+
+.Lsingle_step:
+    pushw $0x100                    # only the trap flag
+    popfw
+1:  out %al, $0x80
+    jmp 1b
+
+.Ldebug:
+    mov %dr6, %eax
+    cmp $0xffff4ff0, %eax           # only the single-step bit
+    je 1f
+    mov %eax, {ERROR}
+1:  mov $0xffff0ff0, %eax
+    mov %eax, %dr6
+    incl {INTERRUPTS}
+    iret
+
+# The first write to a page takes long, so most pauses find the vCPU there.
+.Lwrite_in_shadow:
+    cli
+    mov $0xfee00000, %ebx
+    movl $(0x44000 + {VECTOR}), %fs:0x300(%ebx) # an IPI to this vCPU
+    add $0x1000, %esi
+    and $0x1fff000, %esi
+    movb $1, {IN_SHADOW}
+    sti
+.Lin_shadow:
+    movb $1, %fs:0x1000000(%esi)
+1:  cmpb $0, {IN_SHADOW}
+    jne 1b
+    jmp .Lwrite_in_shadow
+
+.Lapic:
+    movb $0, {IN_SHADOW}
+    push %ebx
+    mov %sp, %bx
+    cmpw $(.Lin_shadow - KEMARI_TEST_FIRMWARE), 4(%bx)
+    jne 1f
+    movb $1, {ERROR}
+1:  mov $0xfee00000, %ebx
+    movl $0, %fs:0xb0(%ebx)         # end of interrupt
+    pop %ebx
+    incl {INTERRUPTS}
+    iret
 
 .Ltick:
     push %ax

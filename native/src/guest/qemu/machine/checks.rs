@@ -36,6 +36,7 @@ pub(crate) fn memory(
     file: &MemoryFile,
     pid: u32,
     kvm_mapping: Option<u64>,
+    synic_pages: usize,
 ) -> Result<(), GuestError> {
     let list = identity::hmp(monitor, "info ramblock")?;
     let blocks = ram_blocks::parse(list.as_str().unwrap_or_default())?;
@@ -45,6 +46,7 @@ pub(crate) fn memory(
         video: machine.video_bytes() as u64,
         nvram: machine.disks.iter().any(is_flash),
         tpm: machine.has_tpm(),
+        synic_pages,
     };
     ram_blocks::check(&blocks, own, &pci)?;
     // The block list does not prove that `file` backs the blocks.

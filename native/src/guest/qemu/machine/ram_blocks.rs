@@ -3,6 +3,7 @@
 //! Source: QEMU's `ram_block_format()`, which prints `info ramblock`: name, page size, offset, used and total size; newer
 //! versions (8.1) add the host's address and whether the block is read-only.
 
+use kemari_guest_clock::SYNIC_PAGE_BYTES;
 use serde_json::Value;
 
 /// Blocks that QEMU builds identically on both hosts from the firmware and the machine configuration. The guest cannot write
@@ -145,6 +146,8 @@ pub struct Own {
     pub nvram: bool,
     /// Whether the engine adds the memory of a TPM device to the device state.
     pub tpm: bool,
+    /// How many pages of synthetic interrupt controllers the preload library adds to the device state.
+    pub synic_pages: usize,
 }
 
 /// Checks that every block is either replicated or rebuilt by QEMU. `pci` is the reply to `query-pci`, used to name the
@@ -168,10 +171,13 @@ pub fn check(blocks: &[RamBlock], own: Own, pci: &Value) -> Result<(), RamBlockE
     if own.video > 0 {
         check_video(&others, own.video)?;
     }
+    let has_all_synic_pages =
+        others.iter().filter(|block| is_synic(block)).count() == own.synic_pages;
     let is_known = |block: &RamBlock| {
         REBUILT.contains(&block.name.as_str())
             || (own.nvram && block.name == NVRAM_BLOCK)
             || (own.tpm && TPM_BLOCKS.iter().any(|(name, ..)| block.name == *name))
+            || (has_all_synic_pages && is_synic(block))
             || (own.video > 0 && (is_video(block) || is_video_firmware(block)))
     };
     match others.into_iter().find(|block| !is_known(block)) {
@@ -197,6 +203,11 @@ fn check_video(blocks: &[&RamBlock], expected: u64) -> Result<(), RamBlockError>
     } else {
         Err(RamBlockError::Video { found, expected })
     }
+}
+
+/// The message page or the event page of a vCPU, such as `synic-0-msg-page`.
+fn is_synic(block: &RamBlock) -> bool {
+    block.name.starts_with("synic-") && block.bytes == SYNIC_PAGE_BYTES as u64
 }
 
 fn is_video(block: &RamBlock) -> bool {
@@ -238,6 +249,8 @@ fn remedy(block: &str) -> &'static str {
     let name = block.rsplit('/').next().unwrap_or(block);
     if name.contains("vga") || name.contains("vram") || name.contains("qxl") {
         "use <model type='vga'/>, or only the serial console"
+    } else if name.starts_with("synic-") {
+        "remove <synic> and <stimer> from <hyperv>"
     } else if name.contains("flash") {
         "declare the writable flash with <nvram>"
     } else if name.contains("pmem") || name.contains("nvdimm") || name.contains("mem") {
@@ -289,6 +302,7 @@ mod tests {
                 video,
                 nvram: false,
                 tpm: false,
+                synic_pages: 0,
             },
             &pci,
         )
@@ -317,6 +331,7 @@ mod tests {
         for (name, expected) in [
             ("pmem0", "remove the memory device"),
             ("system.flash1", "writable flash"),
+            ("synic-0-msg-page", "remove <synic>"),
             (
                 "0000:00:01.0/e1000.rom",
                 "the ISA bridge at PCI address 0000:00:01.0",

@@ -10,8 +10,8 @@ use super::Guest;
 use crate::disk::Disks;
 use crate::guest::error::{GuestError, call};
 use crate::guest::qemu::monitor::vnc;
-use crate::guest::qemu::repair;
 use crate::guest::qemu::tpm::Tpm;
+use crate::guest::qemu::{repair, supplement};
 use crate::guest::{AfterSave, CapturedAt, Devices, RunControl};
 use crate::limits::QMP_TIMEOUT;
 
@@ -44,6 +44,7 @@ impl Devices for Guest {
             self.gate.shut().map_err(call("fcntl(F_SETPIPE_SZ)"))?;
             self.monitor.stop_and_save(after, &self.gate)?;
             if !self.monitor.is_suspended() {
+                self.supplement.capture(self.clock.page());
                 if let Some(tpm) = &self.tpm {
                     tpm.begin_capture(|since| self.monitor.should_wait(since))?;
                 }
@@ -67,7 +68,8 @@ impl Devices for Guest {
         let read = self.gate.read(into, QMP_TIMEOUT);
         let length = read.map_err(call("reading the guest's device state"))?;
         self.state_trailer = into[..length].last_chunk().copied();
-        Ok(length)
+        let added = self.supplement.write(&mut into[length..]);
+        Ok(length + added.map_err(call("reading the guest's device state"))?)
     }
 
     /// End of file is not enough, because a QEMU crash also closes the pipe.
@@ -120,8 +122,10 @@ impl Devices for Guest {
         if let Some(nvram) = &self.nvram {
             nvram.restore()?;
         }
+        let device_state = supplement::begin_load(self.clock.page(), device_state)?;
         let device_state = repair::apply(&self.identity.version, self.accel, device_state);
         incoming.load(&mut self.monitor, &device_state, &self.output)?;
+        supplement::end_load(self.clock.page());
         Ok(self.vcpus.refresh(&mut self.monitor)?)
     }
 

@@ -16,7 +16,7 @@ use crate::disk::{Load, Overlay};
 use crate::guest::allocation::{self, Use};
 use crate::guest::error::{GuestError, call};
 use crate::guest::qemu::monitor::rollback::Rollback;
-use crate::guest::qemu::repair;
+use crate::guest::qemu::{repair, supplement};
 use crate::guest::{CapturedAt, Follower, Memory, Network, RunControl, StartingFollower, Vm};
 use crate::limits::PAGE_BYTES;
 use crate::spec::{Machine, Spec};
@@ -196,6 +196,7 @@ impl Follower<Guest> for QemuFollower {
             tracker.begin_pause();
             tracker.end_pause();
         }
+        let device_state = supplement::begin_load(guest.clock.page(), device_state)?;
         let device_state = repair::apply(&guest.identity.version, guest.accel, device_state);
         Ok((self.parts.rollback).request_load(&mut guest.monitor, &device_state)?)
     }
@@ -224,7 +225,9 @@ impl Follower<Guest> for QemuFollower {
     }
 
     fn resume(&mut self) -> Result<(), GuestError> {
-        Ok(self.process.get_mut().monitor.cont()?)
+        let guest = self.process.get_mut();
+        supplement::end_load(guest.clock.page());
+        Ok(guest.monitor.cont()?)
     }
 
     fn receive(&self, into: &mut [u8]) -> io::Result<Option<usize>> {

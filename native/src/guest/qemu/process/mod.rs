@@ -46,6 +46,7 @@ use crate::guest::qemu::monitor::{Monitor, StateTrailer};
 use crate::guest::qemu::net_sockets;
 use crate::guest::qemu::output::QemuLog;
 use crate::guest::qemu::spawn::Backends;
+use crate::guest::qemu::supplement::Supplement;
 use crate::guest::qemu::test_restore::QemuTestRestore;
 use crate::guest::qemu::tpm::Tpm;
 use crate::guest::stores;
@@ -82,6 +83,7 @@ pub struct Guest {
     pub ram: SharedMapping,
     /// Where the device state is saved.
     gate: StateGate,
+    supplement: Supplement,
     /// The trailer of the last device state read.
     state_trailer: Option<StateTrailer>,
     /// The number of KVM internal errors before the last checkpoint.
@@ -199,10 +201,7 @@ impl Guest {
             rustix::process::Pid::from_child(&launched.child),
             PidfdFlags::empty(),
         )
-        .map_err(|e| GuestError::Call {
-            step: "pidfd_open",
-            source: e.into(),
-        })?;
+        .map_err(|error| call("pidfd_open")(error.into()))?;
         disks.work().report_to(&platform.alive);
         let drain_timeout = IoDrainTimeout::new(disks.work(), platform.alive.clone());
         let mut guest = Self {
@@ -221,6 +220,7 @@ impl Guest {
             ram_file,
             ram,
             gate,
+            supplement: Supplement::default(),
             state_trailer: None,
             internal_errors: 0,
             clock,
@@ -248,6 +248,7 @@ impl Guest {
             &guest.ram_file,
             pid,
             kvm_mapping,
+            guest.clock.page().synic_pages(),
         )?;
         guest.nvram = Nvram::locate(&mut guest.monitor, pid, machine, &guest.disks)?;
         if let Some(tpm) = &guest.tpm {
