@@ -36,6 +36,10 @@ export const CHECKS = {
   ram: { title: "every checkpoint equals the guest's RAM", remedy: OTHER_TRACKER },
   load: { title: 'every checkpoint loads', remedy: OTHER_HOST },
   interrupts: { title: 'no checkpoint loses an interrupt', remedy: OTHER_HOST },
+  'kvm-state': {
+    title: "a load restores KVM's registers",
+    remedy: `test a move of each guest that may use such a register, and ${REPORT}`,
+  },
   protection: {
     title: 'two engines protect the guest',
     remedy: `correct what the error names, or ${REPORT}`,

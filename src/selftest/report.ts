@@ -4,6 +4,7 @@ import { printable } from '../common/printable.js';
 import { CHECKS, type CheckId, type Fault } from './checks.js';
 
 const IDS = Object.keys(CHECKS) as CheckId[];
+const RESULTS = ['passed', 'warning', 'failed', 'skipped'] as const;
 const text = v.nullable(v.string());
 const quantiles = v.nullable(v.object({ p50: v.number(), p99: v.number(), max: v.number() }));
 
@@ -12,10 +13,7 @@ const results = v.object({
   selection: v.nullable(
     v.object({ accel: v.string(), accel_reason: text, tracker: v.string(), tracker_reason: text }),
   ),
-  checks: v.record(
-    v.picklist(IDS),
-    v.object({ result: v.picklist(['passed', 'failed', 'skipped']), detail: text }),
-  ),
+  checks: v.record(v.picklist(IDS), v.object({ result: v.picklist(RESULTS), detail: text })),
   figures: v.object({
     pause_us: quantiles,
     floor_us: quantiles,
@@ -44,7 +42,8 @@ export interface Subject {
 export interface CheckReport {
   readonly id: CheckId;
   readonly title: string;
-  readonly result: 'passed' | 'failed' | 'skipped';
+  /** A warning does not fail the test. */
+  readonly result: (typeof RESULTS)[number];
   readonly detail: string | null;
   readonly remedy?: string;
 }
@@ -70,7 +69,7 @@ export function reportOf(subject: Subject, { selection, checks, figures }: Resul
   const listed = IDS.map((id): CheckReport => {
     const { title, remedy } = CHECKS[id];
     const { result, detail } = checks[id] ?? { result: 'skipped', detail: 'not reached' };
-    return { id, title, result, detail, ...(result === 'failed' && { remedy }) };
+    return { id, title, result, detail, ...((result === 'failed' || result === 'warning') && { remedy }) };
   });
   return {
     result: isPassed ? 'passed' : 'failed',
@@ -82,7 +81,7 @@ export function reportOf(subject: Subject, { selection, checks, figures }: Resul
   };
 }
 
-const MARK = { passed: 'ok  ', failed: 'FAIL', skipped: 'skip' } as const;
+const MARK = { passed: 'ok  ', warning: 'WARN', failed: 'FAIL', skipped: 'skip' } as const;
 
 type Quantiles = Results['figures']['pause_us'];
 
@@ -108,9 +107,9 @@ export function describeReport(report: Report): string {
     reply: comparison(figures.reply_us, figures.unprotected_reply_us, 'unprotected'),
     injected: report.injected,
   };
-  const counts = (['passed', 'failed', 'skipped'] as const).map(
-    (wanted) => `${checks.filter(({ result }) => result === wanted).length} ${wanted}`,
-  );
+  const count = (wanted: CheckReport['result']) => checks.filter(({ result }) => result === wanted).length;
+  const counts = (['passed', 'failed', 'skipped'] as const).map((wanted) => `${count(wanted)} ${wanted}`);
+  if (count('warning') > 0) counts.push(`${count('warning')} with a warning`);
   const lines = [
     ...checks.flatMap(({ id, title, result, detail, remedy }) => [
       `${MARK[result]}  ${id}: ${title}${detail === null ? '' : ` (${detail})`}`,

@@ -23,7 +23,14 @@ function report(checks: Results['checks']) {
 test('a skipped check neither passes nor fails the test', () => {
   const text = describeReport(report({ ...PASSED, tsc: { result: 'skipped', detail: 'no KVM' } }));
   expect(text).toContain('skip  tsc: a load advances the TSC (no KVM)\n');
-  expect(text).toContain('The selftest passed in 9 s: 23 passed, 0 failed, 1 skipped.');
+  expect(text).toContain('The selftest passed in 9 s: 24 passed, 0 failed, 1 skipped.');
+});
+
+test('a warning has a remedy, but does not fail the test', () => {
+  const detail = 'a load changes MSR 0x600';
+  const text = describeReport(report({ ...PASSED, 'kvm-state': { result: 'warning', detail } }));
+  expect(text).toMatch(/^WARN {2}kvm-state: .+ \(a load changes MSR 0x600\)\n {6}do: test a move/m);
+  expect(text).toContain('The selftest passed in 9 s: 24 passed, 0 failed, 0 skipped, 1 with a warning.');
 });
 
 test('a failed check fails the test and has a remedy', () => {

@@ -222,6 +222,8 @@ KEMARI_SELFTEST_FIRMWARE:
 
 # A round repeats the steps until the RTC has ticked.
 .Lround:
+    cmpb $0, {CHANGE_MSRS}
+    jne .Lchange_msrs
     call .Lwrite_unusually
     mov .LHANDLED+.LRTC*4, %edi
 .Lsteps:
@@ -244,6 +246,57 @@ KEMARI_SELFTEST_FIRMWARE:
     je .Lsteps
     incl .LROUNDS
     jmp .Lround
+
+# Inverts one bit of each listed MSR: the first that the MSR accepts, from bit 20 on. In an address, that bit enables nothing.
+.Lchange_msrs:
+    route 2, 0x10000
+    route 8, 0x10000
+    mov $20000000, %eax             # vCPU 1 finishes its handlers
+    call .Lsleep_for
+    apic 0x38, 0
+    movl $(0xf0000000 + .Lskip_msr - KEMARI_SELFTEST_FIRMWARE), 13*4
+    mov ${MSR_LIST}, %bp
+.Lnext_msr:
+    mov (%bp), %ecx
+    add $4, %bp
+    jecxz 4f
+    stc
+    rdmsr
+    jnc .Lnext_msr
+    mov %eax, %esi
+    mov %edx, %edi
+    mov $20, %ebx
+1:  test $32, %bl
+    jnz 2f
+    btc %ebx, %eax
+    jmp 3f
+2:  btc %ebx, %edx
+3:  wrmsr
+    rdmsr
+    xor %esi, %eax
+    xor %edi, %edx
+    or %edx, %eax
+    jz 2f
+    incb {CHANGED_MSRS}
+    jmp .Lnext_msr
+2:  mov %esi, %eax
+    mov %edi, %edx
+    inc %bx
+    cmp $(20+64), %bx
+    jne 1b
+    jmp .Lnext_msr
+4:  movb $0, {CHANGE_MSRS}
+1:  hlt
+    jmp 1b
+
+# Handles a general protection fault: skips RDMSR or WRMSR, and clears the carry flag.
+.Lskip_msr:
+    push %bp
+    mov %sp, %bp
+    addw $2, 2(%bp)
+    andb $0xfe, 6(%bp)
+    pop %bp
+    iret
 
 # Changes 16 pages each time, one page rarely, and one page of video memory.
 .Lwrite_memory:

@@ -35,6 +35,12 @@ pub const USES_TSC_DEADLINE: usize = 0x584;
 pub const UNUSUAL_WRITES: usize = 0x590;
 /// Guest address of a byte. If it and [`UNUSUAL_WRITES`] are set, each round also writes in system management mode.
 pub const SENDS_SMI: usize = 0x591;
+/// Guest address of a byte. If it is set, vCPU 0 masks all timers, changes the MSRs of [`MSR_LIST`], clears the byte and halts.
+pub const CHANGE_MSRS: usize = 0x592;
+/// Guest address of a byte that counts the MSRs that have accepted a change.
+pub const CHANGED_MSRS: usize = 0x593;
+/// Guest address of up to 1,023 MSR indexes of four bytes each, followed by a zero.
+pub const MSR_LIST: usize = 0x7000;
 /// The guest address from which only vCPU 0 writes, and rarely twice to the same page.
 pub const COLD_PAGES: usize = 16 << 20;
 
@@ -69,6 +75,9 @@ global_asm!(
     USES_TSC_DEADLINE = const USES_TSC_DEADLINE,
     UNUSUAL_WRITES = const UNUSUAL_WRITES,
     SENDS_SMI = const SENDS_SMI,
+    CHANGE_MSRS = const CHANGE_MSRS,
+    CHANGED_MSRS = const CHANGED_MSRS,
+    MSR_LIST = const MSR_LIST,
     COLD_PAGES = const COLD_PAGES,
     TSC_SHIFT = const TSC_SHIFT,
     SECTORS = const SECTORS,

@@ -13,11 +13,12 @@ use super::{device_state, wait};
 use crate::guest::accel::Accel;
 use crate::guest::{AfterSave, Platform, Vm};
 
-const KVM_ONLY: [Check; 4] = [
+const KVM_ONLY: [Check; 5] = [
     Check::KvmTimers,
     Check::CoalescedIo,
     Check::VcpuState,
     Check::Tsc,
+    Check::KvmState,
 ];
 const PIT_PERIOD: Duration = Duration::from_micros(54_925);
 /// The allowed difference between a guest clock and the host's. Clocks that lose each pause lag by more than 700 ms.

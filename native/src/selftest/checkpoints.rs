@@ -15,7 +15,7 @@ use super::fault::Fault;
 use super::results::{Blame, Check, Outcome, Results};
 use super::test_guest::TestGuest;
 use super::wait::GUEST_TIMEOUT;
-use super::{ram, wait};
+use super::{kvm_state, ram, wait};
 use crate::disk::OtherHolders;
 use crate::guest::accel::Accel;
 use crate::guest::dirty::choice::Kind;
@@ -86,7 +86,11 @@ pub(super) fn check(
         _ => "TSC-deadline timer",
     };
     // Only one QEMU can open the disk.
-    drop(test);
+    if is_kvm {
+        kvm_state::compare(kvm_state::sample(test), spec, platform, results);
+    } else {
+        drop(test);
+    }
     for (number, checkpoint) in series.iter().enumerate() {
         for (address, bytes) in &checkpoint.changes {
             replica.ram[*address..][..bytes.len()].copy_from_slice(bytes);

@@ -1,7 +1,7 @@
 //! `kemari selftest`: tests this host's kernel, QEMU and accelerator with the guest of `kemari_selftest_guest`.
 //!
 //! ```text
-//!  1. this process ── QEMU                 assumptions.rs, floor.rs and checkpoints.rs use the engine's VM interface
+//!  1. this process ── QEMU                 assumptions.rs, floor.rs, checkpoints.rs and kvm_state.rs use the engine's VM interface
 //!  2. client ── bridge ─┬─ engine ── QEMU  pair.rs uses the control sockets of two engine processes
 //!                       └─ engine ── QEMU
 //! ```
@@ -14,6 +14,7 @@ pub mod device_state;
 mod engine;
 mod fault;
 pub mod floor;
+mod kvm_state;
 mod pair;
 pub mod ram;
 mod results;

@@ -31,6 +31,7 @@ pub enum Check {
     Ram,
     Load,
     Interrupts,
+    KvmState,
     Protection,
     OutputCommit,
     Resync,
@@ -54,7 +55,7 @@ impl Check {
 #[derive(Debug)]
 pub struct Failure {
     check: Check,
-    detail: String,
+    pub(super) detail: String,
 }
 
 pub(super) type Outcome<T = ()> = Result<T, Failure>;
@@ -76,6 +77,8 @@ impl<T, E: Error> Blame<T> for Result<T, E> {
 pub enum Verdict {
     /// The property holds.
     Passed(Option<String>),
+    /// It does not hold, but that affects only some guests.
+    Warning(String),
     /// It does not hold.
     Failed(String),
     /// The check does not apply, or cannot run.

@@ -11,6 +11,7 @@ use crate::limits::PAGE_BYTES;
 
 /// The `KVM_` requests of linux/kvm.h.
 const CREATE_VM: libc::Ioctl = 0xae01;
+const GET_MSR_INDEX_LIST: libc::Ioctl = 0xc004_ae02;
 const CHECK_EXTENSION: libc::Ioctl = 0xae03;
 const CREATE_VCPU: libc::Ioctl = 0xae41;
 const GET_DIRTY_LOG: libc::Ioctl = 0x4010_ae42;
@@ -45,6 +46,20 @@ pub fn scales_tsc() -> io::Result<bool> {
 /// Fails if `/dev/kvm` cannot be opened.
 pub fn clears_dirty_log() -> io::Result<bool> {
     has_extension(MANUAL_DIRTY_LOG_PROTECT)
+}
+
+/// The MSRs that KVM lists as the state of a vCPU on this host.
+///
+/// # Errors
+/// Fails if `/dev/kvm` cannot be opened.
+pub fn msr_indexes() -> io::Result<Vec<u32>> {
+    const ROOM: u32 = 512;
+    // `struct kvm_msr_list`: the count, and then the indexes.
+    let mut list = [ROOM; 1 + ROOM as usize];
+    let argument = list.as_mut_ptr().expose_provenance();
+    // SAFETY: the list has room for as many indexes as its count states.
+    unsafe { ioctl(&File::open("/dev/kvm")?, GET_MSR_INDEX_LIST, argument) }?;
+    Ok(list[1..][..list[0] as usize].to_vec())
 }
 
 fn has_extension(number: usize) -> io::Result<bool> {

@@ -9,7 +9,7 @@ import { PROJECT } from '../../lab/project.js';
 import { temporaryFolder } from '../packages/workspace.js';
 
 const KEMARI = join(PROJECT, 'dist/kemari');
-const KVM_CHECKS = ['kvm-timers', 'coalesced-io', 'vcpu-state', 'tsc'];
+const KVM_CHECKS = ['kvm-timers', 'coalesced-io', 'vcpu-state', 'tsc', 'kvm-state'];
 
 export async function startSelftest(...words: string[]) {
   const env = { TMPDIR: await temporaryFolder(), KEMARI_STATE_DIR: await temporaryFolder() };

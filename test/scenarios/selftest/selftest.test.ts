@@ -68,7 +68,7 @@ test("a machine type that QEMU lacks fails the start, with QEMU's message", asyn
   const { child } = await startSelftest(await domainFile('pc-q35-99.0', '', ''));
   const { stdout, exitCode } = await child;
   expect(stdout).toMatch(/^FAIL {2}start: .+\n {6}do: /m);
-  expect(stdout).toMatch(/^The selftest failed in \d+ s: 0 passed, 1 failed, 23 skipped\.$/m);
+  expect(stdout).toMatch(/^The selftest failed in \d+ s: 0 passed, 1 failed, 24 skipped\.$/m);
   expect(exitCode).toBe(1);
 });
 
