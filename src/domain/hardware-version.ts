@@ -6,9 +6,9 @@ import type { ElementReader } from './element-reader.js';
 export const KEMARI_NAMESPACE = 'urn:kemari:domain';
 export const HARDWARE_ELEMENT = 'kemari:hardware';
 
-const VERSIONS = [1, 2, 3] as const;
+const VERSIONS = [1, 2, 3, 4] as const;
 export type HardwareVersion = (typeof VERSIONS)[number];
-export const LATEST_VERSION: HardwareVersion = 3;
+export const LATEST_VERSION: HardwareVersion = 4;
 
 /** The element that states the version. libvirt keeps it and gives it no meaning. */
 export function hardwareElement({ children }: Element): Element | undefined {

@@ -1,6 +1,6 @@
 // Settings that Kemari adapts.
 import { expect, test } from 'vitest';
-import { inspect, least, withDevices } from './domains.js';
+import { inLatestVersion, inspect, least, withDevices } from './domains.js';
 
 const inDomain = (xml: string): string => least.replace('<features>', `${xml}<features>`);
 const PLAIN_CPU = 'qemu64,svm=off,vmx=off';
@@ -85,4 +85,19 @@ test.each([
   const report = inspect(text);
   expect(report).toMatchObject({ refusals: [], vm });
   expect(report.notices).toContainEqual(expect.objectContaining({ feature }));
+});
+
+test.each([
+  ["<synic state='on'/><stimer state='on'/>", ',hv-synic=on,hv-stimer=on'],
+  [
+    "<synic state='on'/><stimer state='on'><direct state='on'/></stimer>",
+    ',hv-synic=on,hv-stimer=on,hv-stimer-direct=on',
+  ],
+  ["<synic state='off'/><stimer state='off'><direct state='on'/></stimer>", ''],
+])('%s takes effect only from hardware version 4', (xml, flags) => {
+  const text = inLatestVersion(least.replace('<acpi/>', `<acpi/><hyperv>${xml}</hyperv>`));
+  const inVersion = (version: number) => inspect(text.replace(/(?<=domain' version=')\d+/, String(version)));
+  expect(inVersion(3).vm?.cpu).toBe(PLAIN_CPU);
+  expect(inVersion(4).vm?.cpu).toBe(PLAIN_CPU + flags);
+  expect(inVersion(4).notices.map(({ feature }) => feature)).not.toContain('hyperv-synic');
 });

@@ -47,7 +47,9 @@ test('the ISA serial port stays the console of a domain that has both', () => {
 
 test('import keeps a stated version, and an unknown version is refused', async () => {
   expect(drivers(await importText(withVersion('1')))).toEqual([]);
-  expect(inspect(withVersion('4')).refusals[0]?.text).toContain("has version='4': write '1' or '2' or '3'");
+  expect(inspect(withVersion('5')).refusals[0]?.text).toContain(
+    "has version='5': write '1' or '2' or '3' or '4'",
+  );
 });
 
 test.each([

@@ -28,13 +28,24 @@ function flag(name: string, value: string | undefined): string[] {
   return value === undefined ? [] : [`${name}=${value}`];
 }
 
-function readHyperv(hyperv: ElementReader | undefined): string[] {
+function readSynic(hyperv: ElementReader): string[] {
+  const stimer = hyperv.child('stimer');
+  const isOn = (feature: ElementReader | undefined): boolean => stateOf(feature) === 'on';
+  const isDirect = isOn(stimer?.child('direct'));
+  return [
+    ...(isOn(hyperv.child('synic')) ? ['hv-synic=on'] : []),
+    ...(isOn(stimer) ? ['hv-stimer=on', ...(isDirect ? ['hv-stimer-direct=on'] : [])] : []),
+  ];
+}
+
+function readHyperv(hyperv: ElementReader | undefined, { hardwareVersion }: Platform): string[] {
   if (!hyperv) return [];
   if ((hyperv.attribute('mode') ?? 'custom') !== 'custom') hyperv.refuse('hyperv-passthrough', ['mode']);
   const flags = ENLIGHTENMENTS.filter((name) => stateOf(hyperv.child(name)) === 'on').map(
     (name) => `hv-${name.replace('_', '-')}=on`,
   );
   if (stateOf(hyperv.child('tlbflush')?.child('extended')) === 'on') flags.push('hv-tlbflush-ext=on');
+  if (hardwareVersion >= 4) flags.push(...readSynic(hyperv));
   const spinlocks = hyperv.child('spinlocks');
   const retries = numberAttribute(spinlocks, 'retries', [SPINLOCK_RETRIES_LEAST, 0xffff_ffff]);
   if (stateOf(spinlocks) === 'on')
@@ -45,7 +56,8 @@ function readHyperv(hyperv: ElementReader | undefined): string[] {
   return [...flags, ...(stateOf(vendor) === 'on' ? flag('hv-vendor-id', id) : [])];
 }
 
-function readCpuFlags(features: ElementReader, { isBasic }: Platform): string[] {
+function readCpuFlags(features: ElementReader, platform: Platform): string[] {
+  const { isBasic } = platform;
   const kvm = features.child('kvm');
   const apic = features.child('apic');
   if (isBasic) apic?.skipRest();
@@ -56,7 +68,7 @@ function readCpuFlags(features: ElementReader, { isBasic }: Platform): string[] 
     ...flag('kvm-poll-control', stateOf(kvm?.child('poll-control'))),
     ...flag('kvm-pv-ipi', stateOf(kvm?.child('pv-ipi'))),
     ...(stateOf(kvm?.child('hidden')) === 'on' ? ['kvm=off'] : []),
-    ...readHyperv(features.child('hyperv')),
+    ...readHyperv(features.child('hyperv'), platform),
   ];
 }
 

@@ -102,8 +102,9 @@ export const ADAPTED = {
     effect: 'disabled: a checkpoint does not contain the state of nested guests',
   },
   'hyperv-synic': {
+    xml: 'only before hardware version 4',
     paths: 'features/hyperv/{synic,stimer}',
-    effect: 'disabled: the pages of the synthetic interrupt controller are not replicated',
+    effect: 'disabled: an idle Windows guest can then use much CPU time; select hardware version 4',
   },
   'host-cpu-detail': {
     xml: "`match='minimum'`, `policy='optional'`, `<maxphysaddr mode='passthrough'>`",

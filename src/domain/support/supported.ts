@@ -74,7 +74,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
         'ipi',
         'avic',
         'xmm_input',
-      ]) + '. They need KVM.',
+      ]) + '. From hardware version 4, also `synic` and `stimer`, with `direct`. They need KVM.',
   },
   {
     xml: '`<clock>`',
