@@ -33,6 +33,9 @@ export interface DiskEvidence {
 type Found = NonNullable<DiskReport['found']>;
 type Peer = DiskReport & { readonly node: string };
 
+/** A new image occupies less. `is_blank` covers only the start of a disk. */
+const NEW_IMAGE_BYTES = 2 ** 20;
+
 const SINGLE_STEPS = 'follow "The single steps" in docs/migrating.md';
 
 export function planDisks({ disks, own, others, chosen, named, exclusive_mounts }: DiskEvidence): DiskPlan {
@@ -118,7 +121,7 @@ function whyNoReplica(own: Found, peer: Peer): string | undefined {
   const size = `a blank disk of ${own.bytes} bytes`;
   if (!found) return own.is_file ? undefined : `does not exist on ${node}: create ${size} there`;
   if (isSameStorage(own, peer)) return `is the same storage on ${node}: omit --disk-mode`;
-  if (!found.is_blank)
+  if (!found.is_blank || (found.is_file && found.allocated_bytes > NEW_IMAGE_BYTES))
     return `has data on ${node}, and adopt overwrites no data: if that is an outdated copy, ${found.is_file ? 'move it away' : 'zero its first MiB'}`;
   return found.bytes === own.bytes ? undefined : `has another size on ${node}: replace it with ${size}`;
 }

@@ -34,10 +34,14 @@ async function listUuids(...filters: readonly string[]): Promise<string[]> {
   return (await virsh('list', '--all', '--uuid', ...filters)).split(/\s+/).filter((uuid) => uuid !== '');
 }
 
+async function uuidOf(name: string): Promise<string | undefined> {
+  const rows = (await virsh('list', '--all', '--uuid', '--name')).split('\n');
+  return rows.map((row) => /^(\S+) +(.*?) *$/.exec(row)).find((row) => row?.[2] === name)?.[1];
+}
+
 /** @returns undefined if libvirt has no domain of exactly this name. @throws AgentError unavailable */
 export async function dumpDomain(name: string): Promise<string | undefined> {
-  const rows = (await virsh('list', '--all', '--uuid', '--name')).split('\n');
-  const [, uuid] = rows.map((row) => /^(\S+) +(.*?) *$/.exec(row)).find((row) => row?.[2] === name) ?? [];
+  const uuid = await uuidOf(name);
   if (uuid === undefined) return undefined;
   return `${(await virsh('dumpxml', '--inactive', '--security-info', uuid)).trim()}\n`;
 }
@@ -46,14 +50,22 @@ const ATTACHMENTS = ['managed-save', 'snapshot', 'checkpoint'] as const;
 
 /**
  * Looks the domain up by its UUID. A node needs no libvirt, unless libvirt's files show that it has the domain.
- * @throws AgentError unavailable
+ * @throws AgentError unavailable, or refused if another domain has its name
  */
 export async function readDomainState(id: DomainId): Promise<LibvirtDomain | null> {
   const uuids = await listUuids().catch(async (error: unknown): Promise<string[]> => {
     if (existsSync(`/run/libvirt/qemu/${id.name}.pid`) || (await findDefinedDomain('/', id))) throw error;
     return [];
   });
-  if (!uuids.includes(id.uuid)) return null;
+  if (!uuids.includes(id.uuid)) {
+    // XML without a UUID gives the same VM another one on each node.
+    const namesake = uuids.length > 0 ? await uuidOf(id.name) : undefined;
+    if (namesake === undefined) return null;
+    throw new AgentError(
+      'refused',
+      `libvirt has a domain ${id.name} with another UUID, and could start a second copy: when it is shut off, run virsh undefine --keep-nvram ${namesake}, or rename it with virsh domrename`,
+    );
+  }
   const [info, lists] = await Promise.all([
     virsh('dominfo', id.uuid),
     Promise.all(ATTACHMENTS.map((kind) => listUuids(`--with-${kind}`))),

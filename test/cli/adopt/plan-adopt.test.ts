@@ -107,6 +107,10 @@ test("the operator's answer becomes the parameter", () => {
 
 test.each<[string, Partial<AdoptEvidence>]>([
   [`${DISK} has data on n2`, disks(disk({}), disk({ identity: 'b' }))],
+  [
+    `${DISK} has data on n2`,
+    disks(disk({}), disk({ identity: 'b', is_blank: true, allocated_bytes: 2 ** 21 })),
+  ],
   [`${DISK} has data on n2`, { ...disks(DEVICE, DEVICE), chosen: () => 'replicated' }],
   ['is the same storage on n2', { chosen: () => 'replicated' }],
   ['is another disk on n2', { ...disks(disk({}), disk({ is_blank: true })), chosen: () => 'shared' }],
