@@ -359,7 +359,7 @@ export const LONG_SUITES: readonly Suite[] = [
   {
     name: 'admin',
     description: 'Administration under a running guest: parameters, constraints, node changes, recovery',
-    packages: [...CLUSTER, ...QUORUM_DEVICE, 'nftables', 'qemu-utils', 'kmod', 'psmisc'],
+    packages: [...CLUSTER, ...QUORUM_DEVICE, 'nftables', 'qemu-utils'],
     vitest: [scenarios('admin')],
   },
   {
@@ -423,7 +423,7 @@ export const LONG_SUITES: readonly Suite[] = [
     name: 'life-cycle',
     description:
       'Removing, renaming, copying and redeploying a VM, and protect=false, as the manual describes',
-    packages: [...CLUSTER, 'qemu-utils'],
+    packages: [...CLUSTER, 'qemu-utils', 'kmod', 'psmisc'],
     vitest: [scenarios('life-cycle')],
     ships_manual: true,
   },

@@ -78,7 +78,7 @@ const SOURCES = {
 };
 const ALL = SUITES.map(({ name }) => name);
 const ENGINE_ONLY = [
-  ...['engine', 'networks-host-vm', 'rdma', 'engine-disks', 'nfs', 'large-guests', 'models'],
+  ...['engine', 'networks-host-vm', 'rdma', 'engine-disks', 'large-guests', 'models'],
   ...['kvm', 'kvm-log', 'kvm-log-6.1', 'kvm-swap', 'linux-6.1'],
 ];
 const WITH_AGENT = ALL.filter((name) => !ENGINE_ONLY.includes(name));

@@ -5,7 +5,7 @@ import { beforeAll, expect, test } from 'vitest';
 import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
 import { PROJECT } from '../../lab/project.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
-import { WAIT, awaitReason, awaitService, shell, useCluster } from './boot-steps.js';
+import { WAIT, awaitReason, awaitService, shell, useCluster } from '../admin/boot-steps.js';
 
 let guest: ProtectedGuest;
 beforeAll(async () => {
