@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { AGENT } from './agent/measure.js';
+import { BULK } from './bulk/selection.js';
 import { CLUSTER } from './cluster/measure.js';
 import { UsageError, parseArguments } from './arguments.js';
 import { DENSITY } from './density/measure.js';
@@ -16,6 +17,7 @@ import { XEN } from './xen/run.js';
 const MEASURES = {
   engine: NAMES,
   agent: AGENT.map(({ name }) => name),
+  bulk: BULK,
   cluster: CLUSTER.map(({ name }) => name),
   density: DENSITY.map(({ name }) => name),
   heavy: HEAVY,

@@ -1,4 +1,4 @@
-// The command line: npm run bench [-- --agent|--cluster|--density|--heavy|--kvm|--outage|--site|--versus|--xen] [--quick] [--json] [--only NAME]... [--sync-mode MODE]
+// The command line: npm run bench [-- --agent|--bulk|--cluster|--density|--heavy|--kvm|--outage|--site|--versus|--xen] [--quick] [--json] [--only NAME]... [--sync-mode MODE]
 // With --outage also: [--skip NAME]... [--pacemaker 2.1|3.0]
 import { FULL, QUICK, QUICK_VERSUS, type Settings } from './settings.js';
 
@@ -6,9 +6,19 @@ export const SYNC_MODES = ['event', 'interval', 'adaptive'] as const;
 export type SyncMode = (typeof SYNC_MODES)[number];
 const PACEMAKER_VERSIONS = ['2.1', '3.0'];
 
-/** Selects protection overhead, agent overhead, failover time, many VMs, busy guests, KVM event counts, the effect of tuning, the conditions of a real site, the comparison with peers or the pause on Xen. */
+/** Selects protection overhead, agent overhead, bulk I/O, failover time, many VMs, busy guests, KVM event counts, the effect of tuning, the conditions of a real site, the comparison with peers or the pause on Xen. */
 export type Subject =
-  'engine' | 'agent' | 'cluster' | 'density' | 'heavy' | 'kvm' | 'outage' | 'site' | 'versus' | 'xen';
+  | 'engine'
+  | 'agent'
+  | 'bulk'
+  | 'cluster'
+  | 'density'
+  | 'heavy'
+  | 'kvm'
+  | 'outage'
+  | 'site'
+  | 'versus'
+  | 'xen';
 
 export interface Arguments {
   readonly settings: Settings;
@@ -26,7 +36,7 @@ export interface Arguments {
 }
 
 export const USAGE =
-  'usage: npm run bench [-- --quick] [--json] [--only NAME]... [--skip NAME]... [--pacemaker VERSION] [--sync-mode MODE] [--agent|--cluster|--density|--heavy|--kvm|--outage|--site|--versus|--xen]';
+  'usage: npm run bench [-- --quick] [--json] [--only NAME]... [--skip NAME]... [--pacemaker VERSION] [--sync-mode MODE] [--agent|--bulk|--cluster|--density|--heavy|--kvm|--outage|--site|--versus|--xen]';
 
 export class UsageError extends Error {}
 
@@ -56,6 +66,7 @@ export function parseArguments(
     if (word === '--quick') quick = true;
     else if (word === '--json') json = true;
     else if (word === '--agent') subject = 'agent';
+    else if (word === '--bulk') subject = 'bulk';
     else if (word === '--cluster') subject = 'cluster';
     else if (word === '--density') subject = 'density';
     else if (word === '--heavy') subject = 'heavy';
@@ -82,7 +93,7 @@ export function parseArguments(
   }
   const skipped = skip.map((name) => oneOf('--skip', name, measures[subject]));
   const names = only.map((name) => oneOf('--only', name, measures[subject]));
-  const short = subject === 'versus' || subject === 'heavy' ? QUICK_VERSUS : QUICK;
+  const short = ['bulk', 'heavy', 'versus'].includes(subject) ? QUICK_VERSUS : QUICK;
   const settings = quick ? short : FULL;
   return {
     settings,

@@ -5,7 +5,7 @@ import type { Subject } from './rounds.js';
 import { copySystem, createDisks } from './testbed/disks.js';
 import { BenchEngine, withPreload } from './testbed/engine.js';
 import { diskAnswers } from './testbed/guest-shell.js';
-import { startMirrored } from './testbed/mirrored-guest.js';
+import { startMirror, startMirrored } from './testbed/mirrored-guest.js';
 import { addressOf, soloVariant, macOf, specOf, type Machine } from './testbed/machine.js';
 import { Pair, guestAnswers, guestIsUp } from './testbed/pair.js';
 import { PlainGuest } from './testbed/plain-guest.js';
@@ -20,8 +20,12 @@ export interface FixtureOptions {
   readonly sync_mode: SyncMode | undefined;
   /** Adds a third guest whose engine never has a replica. */
   readonly withSolo: boolean;
+  /** Omits the guest with blockdev-mirror. */
+  readonly withoutMirror?: boolean;
   /** Reports the restart of an unprotected guest. */
   readonly say: (text: string) => void;
+  /** Checks the disk of a guest that has no shell. */
+  readonly diskAnswers?: typeof diskAnswers;
 }
 
 export class Fixture {
@@ -29,6 +33,7 @@ export class Fixture {
   readonly pair: Pair;
   readonly #machine: Machine;
   readonly #say: (text: string) => void;
+  readonly #diskAnswers: typeof diskAnswers;
   readonly #plain: PlainGuest;
   #solo: BenchEngine | undefined;
   /** An unprotected guest that uses blockdev-mirror, for comparison with replicated disks. */
@@ -45,6 +50,7 @@ export class Fixture {
     this.pair = pair;
     this.#machine = machine;
     this.#say = options.say;
+    this.#diskAnswers = options.diskAnswers ?? diskAnswers;
     this.#plain = plain;
   }
 
@@ -52,7 +58,7 @@ export class Fixture {
   static async set(testbed: Testbed, machine: Machine, options: FixtureOptions): Promise<Fixture> {
     await createDisks(testbed.run, machine);
     const disk = machine.disk_mode && join(testbed.run, `${machine.name}-plain.img`);
-    if (disk !== undefined) await copySystem(disk);
+    if (disk !== undefined) await copySystem(disk, machine.data_image);
     const pair = await Pair.boot(testbed, machine, options.sync_mode);
     const { qemu_pid } = await pair.primary.status();
     const plain = await PlainGuest.start(testbed, {
@@ -62,13 +68,13 @@ export class Fixture {
       address: addressOf(machine.number + 1),
     });
     const fixture = new Fixture(testbed, machine, pair, plain, options);
-    await guestIsUp(testbed, plain.address);
-    await plain.pause();
     // Like a replicated disk, the mirror writes all data twice.
-    if (machine.disk_mode === 'replicated') {
+    if (machine.disk_mode === 'replicated' && !options.withoutMirror) {
       fixture.#mirrored = await startMirrored(testbed, machine, qemu_pid ?? 0);
       await fixture.#mirrored.pause();
     }
+    await guestIsUp(testbed, plain.address);
+    await plain.pause();
     if (options.withSolo) fixture.#solo = await bootSolo(testbed, machine);
     await pair.protect();
     return fixture;
@@ -84,7 +90,12 @@ export class Fixture {
       resume: () => guest.resume(),
       pause: () => guest.pause(),
       restartIfStalled: () =>
-        this.#rebootIfStalled(`unprotected guest (${name})`, guest.address, () => guest.reboot()),
+        this.#rebootIfStalled(`unprotected guest (${name})`, guest.address, async () => {
+          await guest.reboot();
+          if (guest !== this.#mirrored) return;
+          await guestIsUp(this.testbed, guest.address);
+          await startMirror(this.testbed, this.#machine);
+        }),
     };
   }
 
@@ -108,12 +119,16 @@ export class Fixture {
   /** The unprotected and protected guests, plus the solo and mirrored guests if present. */
   get subjects(): Subject[] {
     const solo = this.#solo ? [this.#alone] : [];
-    // A restart would lose the mirror job.
-    const restartIfStalled = (): Promise<boolean> => Promise.resolve(false);
-    const mirrored = this.#mirrored
-      ? [{ ...this.#unprotected('mirrored', this.#mirrored), restartIfStalled }]
-      : [];
+    const mirrored = this.#mirrored ? [this.#unprotected('mirrored', this.#mirrored)] : [];
     return [this.plain, ...solo, ...mirrored, this.guarded];
+  }
+
+  /** The process id of a subject's QEMU inside the testbed. */
+  async qemuPid(name: 'plain' | 'mirrored' | 'guarded'): Promise<number> {
+    const unprotected = name === 'plain' ? this.#plain : this.#mirrored;
+    const pid = name === 'guarded' ? (await this.pair.primary.status()).qemu_pid : unprotected?.pid;
+    if (!pid) throw new Error(`the ${name} guest is not running`);
+    return pid;
   }
 
   /**
@@ -130,7 +145,7 @@ export class Fixture {
 
   async #answers(address: string): Promise<boolean> {
     if (!(await guestAnswers(this.testbed, address, SILENCE_MS))) return false;
-    return this.#machine.disk_mode === undefined || diskAnswers(this.testbed, address, SILENCE_MS);
+    return this.#machine.disk_mode === undefined || this.#diskAnswers(this.testbed, address, SILENCE_MS);
   }
 
   async clear(): Promise<void> {

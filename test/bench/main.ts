@@ -1,5 +1,6 @@
 // npm run bench [-- --quick] [--json] [--only NAME] [--sync-mode MODE]: protection overhead.
 // npm run bench -- --agent [--quick] [--json] [--only NAME]: agent overhead.
+// npm run bench -- --bulk [--quick] [--json] [--only NAME]: guests that read, write and serve large files.
 // npm run bench -- --cluster [--quick] [--json] [--only NAME]: failover and switchover downtime.
 // npm run bench -- --outage [--quick] [--json] [--only NAME] [--skip NAME] [--pacemaker 3.0]: the gap before and after kemari tune.
 // npm run bench -- --kvm [--quick] [--json] [--only NAME]: KVM events per checkpoint, and the pause with tracker=kvm-log.
@@ -21,6 +22,9 @@ import { AGENT } from './agent/measure.js';
 import { measureAgent } from './agent/run.js';
 import { USAGE, UsageError, parseArguments, type Arguments, type Subject } from './arguments.js';
 import { messagesOf } from './runner.js';
+import { bulkTable } from './bulk/outcome.js';
+import { measureBulk } from './bulk/run.js';
+import { BULK } from './bulk/selection.js';
 import { CLUSTER } from './cluster/measure.js';
 import { measureCluster } from './cluster/run.js';
 import { DENSITY } from './density/measure.js';
@@ -47,6 +51,7 @@ const OUTPUT = join(PROJECT, 'cache/bench');
 const MEASURES: Readonly<Record<Subject, readonly string[]>> = {
   engine: NAMES,
   agent: AGENT.map(({ name }) => name),
+  bulk: BULK,
   cluster: CLUSTER.map(({ name }) => name),
   density: DENSITY.map(({ name }) => name),
   heavy: HEAVY,
@@ -110,7 +115,7 @@ async function warnWhenBusy(): Promise<void> {
 }
 
 async function report({ results, failures }: Run): Promise<void> {
-  const { rows, pauses, checkpoints, comparisons, heavy, figures, reasons, accel } = results;
+  const { rows, pauses, checkpoints, comparisons, heavy, bulk, figures, reasons, accel } = results;
   // Metrics of other subjects appear only in the JSON, as not measured.
   const verdicts = evaluate(figures).filter(({ field }) =>
     measuresOf(field).some((name) => MEASURES[wanted.subject].includes(name)),
@@ -123,6 +128,9 @@ async function report({ results, failures }: Run): Promise<void> {
   section('Checkpoint pause by phase, ms: p50 / p99', pauses, () => pausesTable(pauses));
   section('Checkpoints and engine resource usage (primary + secondary)', checkpoints, () =>
     checkpointsTable(checkpoints),
+  );
+  section('Bulk loads: median (min - max); CPU time of QEMU + primary + secondary', bulk, () =>
+    bulkTable(bulk),
   );
   section('Workloads: median (min - max) over all rounds', rows, () =>
     wanted.subject === 'engine' || wanted.subject === 'site' ? detailsTable(rows) : spreadsTable(rows),
@@ -154,7 +162,18 @@ async function report({ results, failures }: Run): Promise<void> {
     picture,
     wanted.subject === 'versus' ? plotComparisons(comparisons, title) : plot(verdicts, title),
   );
-  const result = { ...figures, reasons, failures, run, loads: rows, pauses, checkpoints, comparisons, heavy };
+  const result = {
+    ...figures,
+    reasons,
+    failures,
+    run,
+    loads: rows,
+    pauses,
+    checkpoints,
+    comparisons,
+    heavy,
+    bulk,
+  };
   await writeFile(join(OUTPUT, 'bench.json'), `${JSON.stringify(result, undefined, 2)}\n`);
   reporter.say(`chart written to ${picture}; total time ${run.seconds} s`);
   for (const failure of failures) reporter.verdict(false, failure);
@@ -174,6 +193,7 @@ async function measure(): Promise<Run> {
   }
   const testbed = await reporter.wait('start two hosts and a client', Testbed.up());
   place = testbed;
+  if (wanted.subject === 'bulk') return await measureBulk(testbed, wanted, reporter);
   if (wanted.subject === 'heavy') return await measureHeavy(testbed, wanted, reporter);
   if (wanted.subject === 'site') return await measureSite(testbed, wanted, reporter);
   if (wanted.subject === 'versus') return await measureVersus(testbed, wanted, reporter);

@@ -1,4 +1,5 @@
 // What run.sh installs and builds before each npm script.
+import { select as selectBulk } from '../bench/bulk/selection.js';
 import { select } from '../bench/heavy/selection.js';
 import { hasKvm } from '../host-vm/host-vm.js';
 import { hostVmKernel } from './select.js';
@@ -76,6 +77,19 @@ function heavyNeeds(args: readonly string[]): Needs {
   );
 }
 
+function bulkNeeds(args: readonly string[]): Needs {
+  const only = args.filter((_, index) => args[index - 1] === '--only');
+  const { files, database, isQcow2 } = selectBulk({ only, quick: args.includes('--quick') });
+  const packages = [
+    'e2fsprogs',
+    ...(database.length > 0 ? ['debootstrap'] : []),
+    ...(isQcow2 ? ['qemu-utils'] : []),
+    ...(files.some(({ name }) => name === 'bulk-cpu') ? ['linux-perf'] : []),
+  ];
+  // A protected guest of 1 GiB, its replica, and two unprotected guests.
+  return withGuests(packages, database.length > 0 ? ['build', 'guest-disk'] : ['build'], 4600);
+}
+
 /** The needs of a script that runs no suite, or undefined if there is no such script. */
 export function scriptNeeds(script: string, args: readonly string[]): Needs | undefined {
   const bootstrap = [...CLUSTER, 'debootstrap', 'e2fsprogs'];
@@ -125,6 +139,7 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
           : withGuests([...bootstrap, ...QUORUM_DEVICE], ['build', 'guest-disk'], 7000);
       }
       if (args.includes('--heavy')) return heavyNeeds(args);
+      if (args.includes('--bulk')) return bulkNeeds(args);
       // A protected Debian guest of 1 GiB, its replica, and an unprotected guest.
       const memory_mib = 4600;
       if (args.includes('--site')) {

@@ -1,17 +1,20 @@
 // The load generators are written in C to minimize measurement overhead.
 import { copyFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { execa } from 'execa';
 import { PROJECT } from '../../lab/project.js';
 
-/** Compiles a load generator into `folder` and returns its path. The host VM has no compiler and copies it instead. */
+/**
+ * Compiles a load generator into `folder` and returns its path. The host VM has no compiler and copies it instead.
+ * @param program the source file without `.c`, relative to test/bench/load
+ */
 export async function compile(
   program: string,
   folder: string,
   options: readonly string[] = [],
 ): Promise<string> {
   const source = join(PROJECT, `test/bench/load/${program}.c`);
-  const outfile = join(folder, program);
+  const outfile = join(folder, basename(program));
   const prebuilt = process.env['KEMARI_BENCH_PROGRAMS'];
   if (prebuilt !== undefined) await copyFile(join(prebuilt, program), outfile);
   else

@@ -1,4 +1,5 @@
 // The benchmark metrics and their targets. A target for a time or a rate is always relative to a figure of the same run.
+import { BULK_FIELDS, BULK_FIELD_NAMES } from '../bulk/fields.js';
 import { DENSITY_FIELDS, DENSITY_FIELD_NAMES } from '../density/fields.js';
 import { HEAVY_FIELDS, HEAVY_FIELD_NAMES } from '../heavy/fields.js';
 import { OUTAGE_FIELDS, OUTAGE_FIELD_NAMES } from '../outage/fields.js';
@@ -79,6 +80,7 @@ export const FIELD_NAMES = [
   'kvm_log_ram_ratio',
   'kvm_log_pause_ratio',
   'failover_three_nodes_ratio',
+  ...BULK_FIELD_NAMES,
   ...DENSITY_FIELD_NAMES,
   ...HEAVY_FIELD_NAMES,
   ...OUTAGE_FIELD_NAMES,
@@ -331,6 +333,7 @@ export const FIELDS: readonly Field[] = [
     measure: 'cluster-three-nodes',
     target: { most: 1.5 },
   },
+  ...BULK_FIELDS,
   ...DENSITY_FIELDS,
   ...HEAVY_FIELDS,
   ...OUTAGE_FIELDS,

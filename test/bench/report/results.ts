@@ -1,4 +1,5 @@
 // Collects the benchmark metrics and detail rows.
+import type { BulkOutcome } from '../bulk/outcome.js';
 import type { Outcome } from '../heavy/outcome.js';
 import { ratios, summarize, type Summary } from '../statistics.js';
 import { checkpointRow, pauseRow, pausesOf, type CheckpointRow, type PauseRow } from './checkpoints.js';
@@ -24,6 +25,7 @@ export class Results {
   readonly checkpoints: CheckpointRow[] = [];
   readonly comparisons: Comparison[] = [];
   readonly heavy: Outcome[] = [];
+  readonly bulk: BulkOutcome[] = [];
   /** The accelerator of the guests, once one has run. */
   accel: string | undefined;
   readonly #figures = new Map<FieldName, number>();

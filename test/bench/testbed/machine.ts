@@ -1,7 +1,7 @@
 // Builds engine specifications for the benchmark guests. They extend the golden specification, so they inherit its new
 // fields.
 import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import * as v from 'valibot';
 import { engineSpec, type EngineSpec } from '../../../src/config/engine-spec.js';
 import { PROJECT } from '../../lab/project.js';
@@ -11,17 +11,19 @@ import { withLayout } from './layout.js';
 export interface Machine {
   /** At most 8 characters: network interfaces are named after it. */
   readonly name: string;
-  /** Folder of its image in cache/. */
+  /** Folder of its image, absolute or in cache/. */
   readonly image: string;
   readonly memory_mib: number;
   readonly vcpus: number;
   /** The last octet of the guest's address. Its comparison guests use the following numbers. */
   readonly number: number;
-  /** Set if the root file system is on a disk. */
+  /** Set if the guest has a disk with a file system. That is the database guest's root, unless `data_image` is set. */
   readonly disk_mode?: 'shared' | 'replicated';
+  /** The raw image from which the disks are copied. The guest then runs from its initrd. */
+  readonly data_image?: string;
   /** The file in test/bench/layouts that defines its devices. */
   readonly layout?: string;
-  /** A replicated disk without a file system. The caller creates both images. */
+  /** The format of the protected guest's disk. Without `disk_mode`, the disk is replicated, and the caller creates both images. */
   readonly data_disk?: 'raw' | 'qcow2';
   /** A library that is preloaded into the engines and the unprotected QEMU. */
   readonly preload?: string;
@@ -65,7 +67,7 @@ export function diskOf(run: string, machine: Machine, host: 'n1' | 'n2'): string
 }
 
 function isReplicated({ disk_mode, data_disk }: Machine): boolean {
-  return disk_mode === 'replicated' || data_disk !== undefined;
+  return disk_mode === undefined ? data_disk !== undefined : disk_mode === 'replicated';
 }
 
 /** The port on which the engines of a guest listen. */
@@ -101,7 +103,7 @@ export async function specOf({ machine, host, run, sync_mode }: SpecOptions): Pr
   ) as EngineSpec;
   const folder = join(run, `${machine.name}-${host}`);
   const other = host === 'n1' ? 'n2' : 'n1';
-  const image = join(PROJECT, 'cache', machine.image);
+  const image = resolve(PROJECT, 'cache', machine.image);
   const port = portOf(machine);
   const proxy = host === 'n1' && machine.proxy_port && { address: '10.77.2.1', port: machine.proxy_port };
   const [first] = golden.machine.interfaces;
@@ -134,7 +136,7 @@ export async function specOf({ machine, host, run, sync_mode }: SpecOptions): Pr
       tracker: machine.tracker ?? 'auto',
       kernel: join(image, 'vmlinuz'),
       initrd: join(image, 'initrd.gz'),
-      cmdline: `console=ttyS0 quiet panic=-1 no_timer_check kemari.ip=${addressOf(machine.number)}/24${machine.disk_mode ? ' kemari.root=/dev/vda' : ''}`,
+      cmdline: `console=ttyS0 quiet panic=-1 no_timer_check kemari.ip=${addressOf(machine.number)}/24${machine.disk_mode && !machine.data_image ? ' kemari.root=/dev/vda' : ''}`,
       console_log: join(folder, 'console'),
       disks: (machine.disk_mode ?? machine.data_disk) ? [disk] : [],
       interfaces: [{ ...first, mac: macOf(machine.number), tap: `k${machine.name}`, bridge: 'br0' }],

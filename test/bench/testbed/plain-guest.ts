@@ -69,6 +69,11 @@ export class PlainGuest {
     );
   }
 
+  /** The process id inside the testbed. */
+  get pid(): number {
+    return this.#pid;
+  }
+
   /** Kills and restarts QEMU. */
   async reboot(): Promise<void> {
     await this.end();
