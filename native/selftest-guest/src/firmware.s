@@ -31,6 +31,7 @@ KEMARI_SELFTEST_FIRMWARE:
 .set .LWRITE_BUFFER, 0x800
 .set .LLAST_WRITES, 0xa00           # one number for each sector
 .set .LPVCLOCK, 0x1000              # only KVM writes to this page
+.set .LXSAVE_AREA, 0x5000
 .set .LSTEAL_TIME, 0x6000           # and to this one
 .set .LTSC_TO_NS_FACTOR, .LPVCLOCK+24   # ns = (ticks << shift) * factor >> 32
 .set .LTSC_TO_NS_SHIFT, .LPVCLOCK+28    # signed
@@ -285,9 +286,45 @@ KEMARI_SELFTEST_FIRMWARE:
     cmp $(20+64), %bx
     jne 1b
     jmp .Lnext_msr
-4:  movb $0, {CHANGE_MSRS}
+4:  call .Lchange_registers
+    movb $0, {CHANGE_MSRS}
 1:  hlt
     jmp 1b
+
+# Changes the debug addresses, and the state of SSE, AVX, AVX-512 and the protection keys that real mode can load.
+.Lchange_registers:
+    mov $0x5a5a5a5a, %eax
+    mov %eax, %cr2
+    mov %eax, %dr0
+    mov %eax, %dr1
+    mov %eax, %dr2
+    mov %eax, %dr3
+    mov $1, %eax
+    cpuid
+    bt $26, %ecx                    # XSAVE
+    jnc 2f
+    mov %cr4, %eax
+    or $0x40200, %eax               # OSXSAVE and OSFXSR
+    mov %eax, %cr4
+    mov $0xd, %eax
+    xor %ecx, %ecx
+    cpuid
+    and $0x2e7, %eax
+    xor %edx, %edx
+    xor %ecx, %ecx
+    xsetbv
+    xsave .LXSAVE_AREA
+    mov %eax, .LXSAVE_AREA+512      # the components that are not in their initial state
+    mov $160, %bx                   # XMM0
+1:  movw $0x5a5a, .LXSAVE_AREA(%bx)
+    add $2, %bx
+    cmp $416, %bx
+    jne 3f
+    mov $576, %bx                   # skip the header
+3:  cmp $0x1000, %bx
+    jne 1b
+    xrstor .LXSAVE_AREA
+2:  ret
 
 # Handles a general protection fault: skips RDMSR or WRMSR, and clears the carry flag.
 .Lskip_msr:

@@ -35,7 +35,8 @@ pub const USES_TSC_DEADLINE: usize = 0x584;
 pub const UNUSUAL_WRITES: usize = 0x590;
 /// Guest address of a byte. If it and [`UNUSUAL_WRITES`] are set, each round also writes in system management mode.
 pub const SENDS_SMI: usize = 0x591;
-/// Guest address of a byte. If it is set, vCPU 0 masks all timers, changes the MSRs of [`MSR_LIST`], clears the byte and halts.
+/// Guest address of a byte. If it is set, vCPU 0 masks all timers, changes the MSRs of [`MSR_LIST`] and other registers,
+/// clears the byte and halts.
 pub const CHANGE_MSRS: usize = 0x592;
 /// Guest address of a byte that counts the MSRs that have accepted a change.
 pub const CHANGED_MSRS: usize = 0x593;

@@ -1,7 +1,7 @@
 //! Compares the state that KVM has for each vCPU and for the VM, before a checkpoint and after its load.
 //!
-//! A lost register keeps its initial value, so the guest first changes every MSR that it may write. The preload library then
-//! reads the state with requests of this module, independently of what QEMU reads.
+//! A lost register keeps its initial value, so the guest first changes every MSR that it may write, and its vector
+//! registers. The preload library then reads the state with requests of this module, independently of what QEMU reads.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -113,6 +113,7 @@ impl Part {
 }
 
 const GET_MSRS: u64 = 0xc008_ae88;
+const GET_XSAVE2: u64 = 0x9000_aecf;
 const GET_IRQCHIP: u64 = 0xc208_ae62;
 
 /// The other checks cover KVM's clock.
@@ -129,7 +130,7 @@ fn parts(msrs: &BTreeSet<u32>) -> Vec<Part> {
         // KVM_GET_XSAVE2 needs more room than it states. The CPU ignores a loaded MXCSR mask.
         Part {
             argument: vec![0; 2048],
-            ..Part::new("kvm_xsave", 0x9000_aecf, &[28..=31])
+            ..Part::new("kvm_xsave", GET_XSAVE2, &[28..=31])
         },
         // The masked PIT and RTC keep changing the input lines and the requests.
         Part::of_vm("the first PIC", GET_IRQCHIP, 0, &[8..=9]),
@@ -150,6 +151,16 @@ pub(super) struct Sample {
     parts: Vec<Part>,
     answers: Vec<Vec<u8>>,
     changed_msrs: u8,
+}
+
+impl Sample {
+    /// The components that are not in their initial state on vCPU 0: the first field of the XSAVE header.
+    fn xsave_components(&self) -> u64 {
+        let mut answers = self.parts.iter().zip(&self.answers);
+        let xsave = answers.find(|(part, _)| part.request == GET_XSAVE2);
+        let field = xsave.and_then(|(_, answer)| answer.get(512..)?.first_chunk());
+        field.map_or(0, |bytes| u64::from_le_bytes(*bytes))
+    }
 }
 
 /// Takes the checkpoint. The guest does no other work afterwards.
@@ -222,7 +233,10 @@ fn load(sample: &Sample, spec: &Spec, platform: &Platform) -> Outcome<Verdict> {
     let differences: BTreeSet<String> =
         (pairs.filter_map(|(part, (before, after))| part.difference(before, after))).collect();
     Ok(if differences.is_empty() {
-        Verdict::Passed(Some(format!("{} changed MSRs", sample.changed_msrs)))
+        let (msrs, components) = (sample.changed_msrs, sample.xsave_components());
+        Verdict::Passed(Some(format!(
+            "{msrs} changed MSRs, XSAVE components {components:#x}"
+        )))
     } else {
         let names = differences.into_iter().collect::<Vec<_>>().join(", ");
         Verdict::Warning(format!("a load changes {names}"))

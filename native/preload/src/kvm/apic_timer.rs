@@ -52,7 +52,8 @@ pub(super) unsafe fn set(descriptor: c_int, requested: *const Registers) -> c_in
         let shift = (((divider & 3) | ((divider >> 1) & 4)) + 1) & 7;
         let passed = tsc::loaded_ago_ns().unwrap_or(0) >> shift;
         let left = record.get(Field::ApicTimerCount).saturating_sub(passed);
-        state[CURRENT_COUNT][0] = u32::try_from(left)
+        // Before Linux 6.3, a count of 0 starts the whole period again.
+        state[CURRENT_COUNT][0] = u32::try_from(left.max(1))
             .unwrap_or(0)
             .min(state[INITIAL_COUNT][0]);
     }
