@@ -39,7 +39,7 @@ groups:
           severity: critical
         annotations:
           summary: The output of VM {{ $labels.vm }} is suspended
-          description: Clients get no replies. Run "kemari fence-peer {{ $labels.vm }} --dry-run" on the primary. Do not restart the resource.
+          description: Clients get no replies. Run "kemari fence-peer {{ $labels.vm }} --dry-run" on the primary. Do not restart the resource before that.
 
       - alert: KemariGuestFailed
         expr: max by (vm) (kemari_vm_state{state=~"crashed|unhealthy|down"}) == 1

@@ -25,6 +25,7 @@ export const reasonCodes = [
   'image-lost',
   'need-missing',
   'ram-mismatch',
+  'hyperv-clock',
 ] as const;
 export type ReasonCode = (typeof reasonCodes)[number];
 

@@ -72,6 +72,8 @@ export type Delays = v.InferOutput<typeof delays>;
 export const engineStatus = v.object({
   engine_id: v.string(),
   engine_version: v.string(),
+  /** Under KVM, the engine saves and loads the vCPU state that QEMU omits. Absent up to release 0.6.0. */
+  vcpu_records: v.optional(v.boolean()),
   resource: v.string(),
   role: v.picklist(roles),
   state: v.picklist(states),

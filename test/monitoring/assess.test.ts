@@ -280,6 +280,7 @@ const REMEDIES: Record<ReasonCode, readonly [condition: keyof typeof REPORTS, no
     'directory-unwritable': ['unhealthy', '', /^free space on n1/],
     'image-lost': ['unhealthy', '', /^do not stop the guest;.*run on n1: kemari backup vm1/],
     'ram-mismatch': ['unhealthy', '', /run on n1: kemari verify vm1 --clear$/],
+    'hyperv-clock': ['unhealthy', ':n2', /upgrade Kemari on n2; then run: pcs resource enable vm1$/],
     'need-missing': ['unhealthy', '', /^repair this on n1$/],
   };
 

@@ -60,6 +60,8 @@ export class HazardReporter {
     }
     const mismatch = this.mismatches.problem(node);
     if (mismatch) hazards.push(mismatch);
+    const { clock_hazard } = this.#parts.store.model;
+    if (clock_hazard) hazards.push(clock_hazard);
     if (problem !== undefined)
       hazards.push({ reason: `on ${node}, ${problem}`, cause: { code: 'directory-unwritable' } });
     return hazards.map((one) => ({ ...one, reason: attributeText(one.reason) }));

@@ -1,6 +1,7 @@
 // What the supervisor knows about its instance. `desired.ts` derives the node attributes from it, and `schedule.ts` the
 // cluster queries. Times that end in `_at` or `_until` are monotonic.
 import type { AgentError } from '../../common/error.js';
+import type { Problem } from '../../common/reason-code.js';
 import type { EngineState, EngineStatus } from '../../engine/messages.js';
 import type { ScoreEvidence } from '../../fencing/promotion/score.js';
 import type { FencingConstraint } from '../../pacemaker/fencing-constraint.js';
@@ -44,6 +45,7 @@ export interface Model {
   readonly is_score_dropped?: boolean;
   /** It persists after a switchover. Two unhealthy hosts would otherwise pass the guest back and forth. */
   readonly host_warning?: string | null;
+  readonly clock_hazard?: Problem | undefined;
   readonly top_score_need?: TopScoreNeed;
   /** The fencing constraint of this engine, while it has the guest's only copy. */
   readonly own_constraint?: FencingConstraint | undefined;

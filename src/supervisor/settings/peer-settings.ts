@@ -16,6 +16,8 @@ const publishedSettings = v.object({
   shared: v.array(v.string()),
   /** Absent for release 0.3.0. */
   domain: v.fallback(v.optional(domainState), undefined),
+  /** The field of this name in the engine's status. */
+  vcpu_records: v.optional(v.boolean()),
 });
 export type PublishedSettings = v.InferOutput<typeof publishedSettings>;
 

@@ -6,6 +6,7 @@ import type { LogLevel } from '../../common/log-level.js';
 import { SerialQueue } from '../../common/serial-queue.js';
 import type { Tuning } from '../../common/tuning.js';
 import { bootProblem } from '../../config/boot-problem.js';
+import type { EngineStatus } from '../../engine/messages.js';
 import { initialParameters, recordedParameters } from '../../pacemaker/workarounds/parameter-record.js';
 import {
   coldBootNames,
@@ -16,6 +17,7 @@ import {
   type ParameterTexts,
 } from '../../pacemaker/parameter-texts.js';
 import { readSettingsRecord, writeSettingsRecord, type SettingsRecord } from '../../state/settings-record.js';
+import { hypervClockHazard } from '../health/hyperv-clock.js';
 import type { ResourceState } from '../instance/resource-state.js';
 import { withholdsPeers } from '../model/protection-switch.js';
 import { applySettings } from './apply-settings.js';
@@ -156,7 +158,10 @@ export class SettingsReconciler {
       guest?.role === 'primary' &&
       guest.settings !== undefined &&
       (bootsDifferently(launch.resource, own, guest.settings) || lagsBehind(own, guest.settings));
-    await this.#publish({ listen: applied.ends.listen, values: applied.values, shared, domain }, instances);
+    const records = status?.vcpu_records && { vcpu_records: true };
+    const published = { listen: applied.ends.listen, values: applied.values, shared, domain, ...records };
+    await this.#publish(published, instances);
+    if (status) await this.#checkClock(status, known);
     await this.#save(await this.#checkPending(applied, configured));
     store.update({ has_pending_settings: domain === 'edited' || Boolean(this.#record?.pending.length) });
     // A reload must not wait for name lookups or for a witness.
@@ -166,6 +171,15 @@ export class SettingsReconciler {
       await this.#state.journal.configure(values.failover_journal_mib);
       await this.#witness.configure(values);
     });
+  }
+
+  async #checkClock({ accel, vcpu_records }: EngineStatus, instances: Instances): Promise<void> {
+    const { launch, store } = this.#parts;
+    const peers = [...instances].filter(([node, { settings }]) => node !== launch.node && settings);
+    const outdated = peers.filter(([, { settings }]) => !settings?.vcpu_records).map(([node]) => node);
+    if (!vcpu_records) outdated.unshift(launch.node);
+    const { machine } = await this.#engine.spec();
+    store.update({ clock_hazard: hypervClockHazard({ accel, machine, outdated }) });
   }
 
   async #firstRecord(): Promise<SettingsRecord> {

@@ -283,6 +283,9 @@ pub struct Status {
     pub engine_id: Uuid,
     /// Version of this engine.
     pub engine_version: String,
+    /// Under KVM, this engine saves and loads the vCPU state that QEMU omits. Absent up to release 0.6.0.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub vcpu_records: bool,
     /// Name of the Pacemaker resource.
     pub resource: String,
     /// The engine's replication role.
@@ -463,6 +466,7 @@ impl Status {
         Self {
             engine_id: setting.engine_id,
             engine_version: env!("CARGO_PKG_VERSION").to_owned(),
+            vcpu_records: accel == Accel::Kvm,
             resource: setting.resource,
             role: Role::Secondary,
             state: State::Empty,
