@@ -35,6 +35,8 @@ mod deep;
 mod deferred_stops;
 #[path = "cluster_model/tests/disk_choices.rs"]
 mod disk_choices;
+#[path = "cluster_model/tests/early_requests.rs"]
+mod early_requests;
 #[path = "cluster_model/tests/guards.rs"]
 mod guards;
 #[path = "cluster_model/tests/invariants.rs"]

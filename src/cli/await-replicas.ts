@@ -1,7 +1,7 @@
 // `kemari await-replicas`: systemd runs it before it stops Pacemaker, which would shut down a guest that has no replica.
 // A demote is too late for this wait, because Pacemaker starts no instance on another node during an action.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { monotonic } from '../common/clock.js';
+import { monotonic, wallClock } from '../common/clock.js';
 import { messageOf, quote } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { pathsOf, type Environment } from '../common/paths.js';
@@ -10,7 +10,9 @@ import { writeAll } from '../common/write-all.js';
 import { withEngine } from '../engine/client.js';
 import { runsGuest, type EngineState } from '../engine/messages.js';
 import { localResources } from '../monitoring/local-instance.js';
+import { postponedUntil } from '../pacemaker/postponement.js';
 import { simulate, type Simulation } from '../pacemaker/simulate.js';
+import { cibConfiguration } from '../pacemaker/tools.js';
 import { readLaunch } from '../state/launch.js';
 import { askSupervisor } from '../supervisor/client/client.js';
 
@@ -100,8 +102,12 @@ async function readWaits(env: Environment): Promise<ReadonlyMap<string, Wait>> {
   const guests = (await Promise.all(reads)).flat();
   if (guests.length === 0) return new Map();
   try {
-    const next = await simulate(limits.cluster_tool_max_ms);
-    const waits = guests.map((guest) => [guest.resource, decideWait(guest, next)] as const);
+    // The CIB comes first, because a postponed demote that ends in between must not look like an unmanaged resource.
+    const [cib, next] = [await cibConfiguration(), await simulate(limits.cluster_tool_max_ms)];
+    const isPostponed = ({ resource }: LocalGuest) => (postponedUntil(cib, resource) ?? 0) > wallClock();
+    const waits = guests.map(
+      (one) => [one.resource, isPostponed(one) ? 'peer' : decideWait(one, next)] as const,
+    );
     return new Map(waits.filter(([, wait]) => wait !== undefined));
   } catch (error) {
     say(`failed to check for replicas: ${messageOf(error)}`);

@@ -173,6 +173,11 @@ export const limits = {
   /** With protect=false: how long a demote waits for a sync link, and how long a request for a replica lasts. */
   demote_connect_ms: 10_000,
   replica_request_ms: 60_000,
+  /** With protect=false: how often a secondary checks whether the primary has closed the link. */
+  link_poll_ms: 100,
+  /** The share of its remaining time for which a demote waits for a sync, and how long a postponement then lasts. */
+  postpone_after_share: 0.75,
+  postpone_ms: 300_000,
   /** After guest disk I/O has stalled this long, the primary sends no outdate request. */
   disk_stall_ms: 1_000,
   /** A write of state.json that takes longer counts as failed until it is done. */

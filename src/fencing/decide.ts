@@ -27,6 +27,7 @@ export type Decision =
   | { readonly kind: 'remove-constraint'; readonly constraint: FencingConstraint; readonly is_used?: true }
   | { readonly kind: 'request-outdate'; readonly request: OutdateToken }
   | { readonly kind: 'withdraw-request' }
+  | { readonly kind: 'close-link' }
   /**
    * `last_copy`: this replica is the only copy if the requester is dead. A request stays visible briefly after its
    * node dies.
@@ -49,6 +50,7 @@ const wait = (reason: string): Decision => ({ kind: 'wait', reason });
  *                       the secondary sent an outdate notice ─────────────────────────────────┘
  *   primary, protected: withdraw-request, remove-constraint; treated as frozen if the peer is unresponsive and fenced
  *                       both nodes of an armed pair have lost the sync link: enter-solo
+ *                       protect=false: place-constraint ─► request-outdate ─► close-link
  *   secondary:          an outdate request is visible: acknowledge-outdate
  *                       the primary was fenced between its constraint and its request: take-over-constraint
  *                       the primary ended between its constraint and enter-solo: remove-constraint
@@ -117,11 +119,7 @@ function decideFrozen(evidence: Evidence, engine: EngineEvidence): Decision {
       `the guest's disks are unresponsive on this node, and the replica on ${secondary} may reach them`,
     );
   const wanted: FencingConstraint = { owner: me, generation, engine_id: engine.engine_id };
-  const isOurs =
-    constraint !== undefined &&
-    isOwn(constraint, evidence, engine) &&
-    constraint.generation > engine.generation;
-  if (!isOurs) {
+  if (!isOwnClaim(constraint, evidence, engine)) {
     if (target === undefined) return wait('the resource is not in the CIB');
     return constraint
       ? { kind: 'replace-constraint', stale: constraint, constraint: wanted, target }
@@ -160,6 +158,15 @@ export function isOwn(
   return constraint.owner === me && constraint.engine_id === engine_id;
 }
 
+/** Whether the constraint is this engine's, for a generation that it has not started. */
+function isOwnClaim(
+  constraint: FencingConstraint | null | undefined,
+  evidence: Evidence,
+  engine: EngineEvidence,
+): boolean {
+  return !!constraint && isOwn(constraint, evidence, engine) && constraint.generation > engine.generation;
+}
+
 /** The nodes that may hold the replica: all peers if the holder is unknown. */
 function holders({ holder, peers }: Evidence): readonly string[] {
   return holder === undefined ? peers : [holder];
@@ -181,6 +188,8 @@ function proofOf(evidence: Evidence, cluster: ClusterView, request: OutdateToken
 function decideProtected(evidence: Evidence, engine: EngineEvidence): Decision {
   const { me, cluster, requests, quorate } = evidence;
   if (engine.silent) return wait(`${holders(evidence).join(' and ')} is unresponsive but not confirmed down`);
+  const early = decideEarlyRequest(evidence, engine);
+  if (early) return early;
   if (requests.has(me)) return { kind: 'withdraw-request' };
   const constraint = cluster?.constraint;
   if (!constraint || !quorate) return NOTHING;
@@ -188,6 +197,25 @@ function decideProtected(evidence: Evidence, engine: EngineEvidence): Decision {
   // unused or left by an earlier engine whose persistent state is lost.
   const isDone = constraint.generation <= engine.generation || constraint.owner === me;
   return isDone ? { kind: 'remove-constraint', constraint } : NOTHING;
+}
+
+/**
+ * Takes the first steps of a frozen primary while the output still flows. The secondary answers the request only after the
+ * link has closed.
+ */
+function decideEarlyRequest(evidence: Evidence, engine: EngineEvidence): Decision | undefined {
+  const { me, cluster, durable, requests } = evidence;
+  if (!evidence.gives_up_replica || !durable.writable || engine.disks_stalled) return undefined;
+  if (cluster?.dc === undefined || cluster.target === undefined || whyNoQuorum(evidence)) return undefined;
+  const { constraint, target } = cluster;
+  const { engine_id } = engine;
+  if (constraint === undefined) {
+    const generation = nextGeneration(evidence, engine);
+    return { kind: 'place-constraint', constraint: { owner: me, generation, engine_id }, target };
+  }
+  if (!isOwnClaim(constraint, evidence, engine)) return undefined;
+  const request: OutdateToken = { through: engine.generation, engine_id };
+  return sameToken(requests.get(me), request) ? { kind: 'close-link' } : { kind: 'request-outdate', request };
 }
 
 function decideSecondary(evidence: Evidence, engine: EngineEvidence | undefined): Decision {

@@ -84,6 +84,8 @@ export interface Evidence {
   readonly witness?: WitnessEvidence | undefined;
   /** The secondary has reported over Corosync that it too hears nothing on the sync link. See `confirmLinkLoss`. */
   readonly is_silence_mutual?: boolean;
+  /** The primary is to give up its replica, because of protect=false. */
+  readonly gives_up_replica?: boolean;
   /** The resource may run in a cluster without fencing. */
   readonly allow_unfenced: boolean;
   /** A promotion is in progress, so this node's constraint is in use. */

@@ -114,6 +114,8 @@ export function explainDecision(decision: Decision): string {
       return `ask the peer to mark its replica outdated through generation ${decision.request.through}`;
     case 'withdraw-request':
       return 'withdraw the obsolete outdate request';
+    case 'close-link':
+      return 'close the sync link, because of protect=false';
     case 'acknowledge-outdate':
       return `mark the local replica outdated through generation ${decision.token.through}, then acknowledge the request`;
     case 'discard-replica':

@@ -23,7 +23,7 @@ const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string) => 
   'peer-avoided': (node, resource) =>
     `repair ${node} or its sync link; to protect the guest at once, run: pcs resource update ${resource} max_delay=0`,
   'protection-off': (_, resource) =>
-    `to protect the guest, and before a move or a standby, run: pcs resource update ${resource} protect=true`,
+    `to protect or move the guest, run: pcs resource update ${resource} protect=true`,
   'link-loss': (node) =>
     `check the cables, the switch ports and the error counters of the sync link to ${node}`,
   'link-bandwidth': (node) => `check the speed and the other traffic of the sync link to ${node}`,

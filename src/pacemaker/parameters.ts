@@ -121,7 +121,7 @@ to root.`,
     short: 'Keep a replica of the guest',
     long: `If false, the guest keeps running without checkpoints and without a replica. A failure of its host then ends the
 guest, so "kemari status --check" fails. Pacemaker refuses to move the guest. A standby of its node first builds a
-replica, which must be complete within the demote timeout. Setting true protects the running guest again.`,
+replica, and then moves the guest. Setting true protects the running guest again.`,
   }),
   witness: parameter({
     group: 'failover',

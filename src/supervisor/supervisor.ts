@@ -75,11 +75,15 @@ export class Supervisor {
     const busyFailover = new BusyFailover(parts, state, coordinator, witness, this.#promoter);
     runLoop(parts, {
       tick: () => store.emit('tick'),
+      link: async () => {
+        if ((await state.engineStatus())?.peer.connected === false) store.watchFencing();
+      },
       grant: () => coordinator.continueEarly(),
       fencing: () => coordinator.runSteps(),
       blocked: () => this.#promoter.checkBlocked(),
       busy: () => busyFailover.step(),
       unpromoted: () => this.#demoter.demoteIfUnwanted(),
+      postponed: () => this.#demoter.postponed.step(),
       boot: () => state.bootWatch.gate.check(() => coordinator.whyNoColdStart()),
       announce: () => witness.announce(),
       journal: () => coordinator.mergeJournal(),

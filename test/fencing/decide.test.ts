@@ -239,6 +239,7 @@ test('the constraint and enter-solo use a generation above all used ones', () =>
 });
 
 const protectedEngine = engine({ state: 'protected', connected: true, link_down_ms: 0 });
+const off = { gives_up_replica: true };
 const silent = (peer: NodeView, change = {}) => ({
   engine: { ...protectedEngine, silent: true },
   cluster: cluster(change, peer),
@@ -277,6 +278,22 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
     'enter-solo',
   ],
   ['the peer is recorded as fenced but responds', { cluster: cluster({}, fenced) }, 'nothing'],
+  ['protect=false', off, 'place-constraint'],
+  ['protect=false, with the constraint', { ...off, ...claimed() }, 'request-outdate'],
+  ['protect=false, with the request', { ...off, ...claimed(), ...asked }, 'close-link'],
+  ['protect=false, with an old answer', { ...off, ...claimed(), ...asked, ...acknowledged }, 'close-link'],
+  [
+    'protect=false, with a stale constraint',
+    { ...off, cluster: cluster({ constraint: constraintOf('n2', 3) }) },
+    'remove-constraint',
+  ],
+  ['protect=false, without quorum', { ...off, quorate: false }, 'nothing'],
+  ['protect=false, without a DC', { ...off, cluster: undefined }, 'nothing'],
+  [
+    'protect=false, while the disks are stalled',
+    { ...off, engine: { ...protectedEngine, disks_stalled: true } },
+    'nothing',
+  ],
 ])('protected, %s', (_, change, kind) => {
   expect(kindOf(frozen({ engine: protectedEngine, ...change }))).toBe(kind);
 });

@@ -16,6 +16,8 @@ const CHANGES = {
   'remove-constraint': true,
   'request-outdate': true,
   'withdraw-request': true,
+  // To the model, this is a failure of the link.
+  'close-link': false,
   'acknowledge-outdate': true,
   // These cases have no witness.
   'discard-replica': false,

@@ -70,6 +70,7 @@ pub enum Action {
     BreakFencing,
     StopSecondary { node: Node },
     DeferStop { node: Node },
+    RequestEarly { node: Node },
     ConfirmWrongly { target: Node },
     PromoteByHand { node: Node },
     SwitchOver { node: Node },

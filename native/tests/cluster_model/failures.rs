@@ -23,6 +23,8 @@ pub enum Event {
     StopSecondary,
     /// An action times out, and Pacemaker restarts the healthy instance.
     Timeout,
+    /// For protect=false, a protected primary creates its constraint and its outdate request.
+    EarlyRequest,
     PromoteByHand,
     /// A switchover with role reversal.
     SwitchOver,
@@ -169,6 +171,11 @@ impl Cluster {
                     .then_some(Action::StopSecondary { node })
             }
             Event::Timeout => Self::defer_stop(state, node),
+            Event::EarlyRequest => {
+                let is_free = (self.read(state, node)).is_some_and(|cib| cib.constraint.is_none());
+                (is_free && Self::can_switch_over(state, node))
+                    .then_some(Action::RequestEarly { node })
+            }
             Event::PromoteByHand => {
                 let is_secondary = !host.engine.is_primary() && host.engine != Engine::None;
                 (is_secondary && is_idle && self.may_be_promoted(state, node))

@@ -189,6 +189,7 @@ impl Cluster {
             Action::BreakFencing => state.fencing_works = false,
             Action::StopSecondary { node } => Self::stop(state, node),
             Action::DeferStop { node } => state.hosts[node].operation = Operation::Stopped,
+            Action::RequestEarly { node } => self.request_early(state, node)?,
             Action::ConfirmWrongly { target } => Self::record_fenced(state, target),
             Action::PromoteByHand { node } => self.note_promotion(state, node),
             Action::SwitchOver { node } => self.demote(state, node, true)?,

@@ -87,6 +87,16 @@ impl Cluster {
         Some(())
     }
 
+    /// The state with only the constraint follows from `WithdrawRequest`.
+    pub fn request_early(&self, state: &mut State, node: Node) -> Option<()> {
+        let (_, _, generation) = state.primary()?;
+        state.hosts[node].outdate_request = Some(OutdateAttribute {
+            generation,
+            nonce_is_current: true,
+        });
+        self.place_constraint(state, node, generation + 1)
+    }
+
     pub fn write_solo(&self, state: &mut State, node: Node) -> Option<()> {
         let frozen = state.hosts[node].engine.frozen()?;
         let proof = self.proof(state, node, frozen)?;

@@ -1,9 +1,10 @@
 // Restores what the agent has added to the CIB's configuration. A push from configuration management deletes all of it.
 import { stat } from 'node:fs/promises';
-import { monotonic } from '../../common/clock.js';
+import { monotonic, wallClock } from '../../common/clock.js';
 import type { Element } from '../../common/xml.js';
 import { parseConstraint } from '../../pacemaker/fencing-constraint.js';
 import { canOutweighSoleCopy, hasPromotedConstraint } from '../../pacemaker/hazards.js';
+import { endPostponement, postponedUntil } from '../../pacemaker/postponement.js';
 import { completeSettings } from '../../pacemaker/production-settings.js';
 import { readResourceSettings } from '../../pacemaker/resource-settings.js';
 import { vmResources } from '../../pacemaker/resources.js';
@@ -42,6 +43,8 @@ export async function checkCibSettings(parts: SupervisorParts): Promise<void> {
     restoreSettings(),
     restoreConstraint(parts, cib, vm.clone),
     restorePrimitive(parts, cib),
+    // A supervisor that has died leaves its postponement behind.
+    (postponedUntil(cib, vm.id) ?? Infinity) < wallClock() ? endPostponement(vm.id) : undefined,
   ]);
   for (const result of results) if (result.status === 'rejected') throw result.reason;
 }

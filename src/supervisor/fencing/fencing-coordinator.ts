@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from '../../common/clock.js';
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
-import { EngineRefusal } from '../../engine/client.js';
+import { EngineRefusal, withEngine } from '../../engine/client.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { isBound } from '../../fencing/arming.js';
 import {
@@ -277,7 +277,8 @@ export class FencingCoordinator {
     if (status?.state === 'protected' && status.peer.connected) this.#outdateNotice = undefined;
     // A node without a guest periodically checks for an orphaned constraint that bans it.
     const isBarred = status?.role !== 'primary' && monotonic() - this.#cleanedAt >= limits.orphan_check_ms;
-    if (isBarred || (status?.role === 'primary' && status.state !== 'protected')) this.#needsCleanup = true;
+    const isAlone = status?.role === 'primary' && status.state !== 'protected';
+    if (isBarred || isAlone || this.#givesUpReplica(status)) this.#needsCleanup = true;
     const engine = status && { state: status.state, ...status.peer };
     const has_outdate_notice = status !== undefined && this.hasOutdateNotice(status.generation);
     const peer_runs_guest = [...this.#state.bootWatch.peers.values()].some((one) => one?.role === 'primary');
@@ -285,6 +286,13 @@ export class FencingCoordinator {
       ...{ engine, has_outdate_notice, peer_runs_guest, needs_cleanup: this.#needsCleanup },
       ...{ awaits_promotion: this.#witness.awaitsPromotion, is_bound: isBound(this.#witness.tickets.own) },
     });
+  }
+
+  /** A demote counts on the replica. */
+  #givesUpReplica(status: EngineStatus | undefined): boolean {
+    const { unwanted_replica, operations } = this.#parts.store.model;
+    const isUnwanted = status !== undefined && unwanted_replica === status.generation;
+    return isUnwanted && operations.length === 0 && this.#state.isProtectionOff;
   }
 
   async #step(): Promise<Pace> {
@@ -336,6 +344,10 @@ export class FencingCoordinator {
         return;
       case 'withdraw-request':
         await this.#parts.attributes.send('outdate_request', null);
+        return;
+      case 'close-link':
+        await withEngine(this.#parts.paths.engine_socket, (client) => client.avoidPeer());
+        this.#parts.store.update({ unwanted_replica: undefined });
         return;
       case 'acknowledge-outdate':
         await this.#acknowledgeRequest(decision);
@@ -426,6 +438,7 @@ export class FencingCoordinator {
       },
       outdate_notice: this.#outdateNotice,
       witness: this.#witness.evidence(status, snapshot.cluster),
+      gives_up_replica: this.#givesUpReplica(status),
       allow_unfenced: launch.allow_unfenced,
       promoting: store.isIn('promote'),
       boot_elsewhere: launch.boot_elsewhere,

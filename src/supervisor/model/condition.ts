@@ -41,6 +41,8 @@ export interface ConditionEvidence {
   /** Why this node could not be promoted although it has a replica. */
   readonly replica_problem?: Problem | string | undefined;
   readonly is_protection_off?: boolean;
+  /** Without `max_delay`, the engine avoids a peer only for protect=false. */
+  readonly lacks_max_delay?: boolean;
 }
 
 const TURNED_OFF: Problem = {
@@ -56,10 +58,11 @@ export function conditionOf(evidence: ConditionEvidence): Condition | undefined 
     return { name: 'unready', ...asProblem(replica_problem) };
   if (!runsGuest(state)) return undefined;
   const off = state === 'solo' && evidence.is_protection_off ? TURNED_OFF : undefined;
+  const avoided = evidence.lacks_max_delay ? undefined : avoidance(engine);
   return deriveProtection(state, {
     crashed: crash === null ? undefined : crashReason(crash),
     unhealthy: journalProblem(engine) ?? diskProblem(engine) ?? linkProblem(engine) ?? guest_problem,
-    replication: journalWait(engine) ?? off ?? avoidance(engine) ?? errorOf(engine, 'replication'),
+    replication: journalWait(engine) ?? off ?? avoided ?? errorOf(engine, 'replication'),
   });
 }
 

@@ -56,6 +56,10 @@ export interface Model {
   readonly protect?: boolean;
   /** The guest is about to leave this node, so protect=false does not apply until this time. */
   readonly replica_wanted_until?: number | undefined;
+  /** The generation whose replica the fencing steps are to give up for protect=false. */
+  readonly unwanted_replica?: number | undefined;
+  /** When the current postponement of a demote expires. */
+  readonly demote_postponed_until?: number | undefined;
 
   // Reports to the peers and the operator. Null deletes the attribute.
   readonly condition?: DatedCondition | null;

@@ -1,6 +1,6 @@
 // The parameter `protect`. To the fencing protocol, protect=false is a sync link that fails and stays down:
 //
-//   1. The engine closes the link (`operations/avoid-peer.ts`).
+//   1. The primary creates its constraint and its outdate request, and then closes the link (`fencing/decide.ts`).
 //   2. The guest continues with the usual proof (I2). Without one, the engine returns to its replica.
 //   3. The engine gets an empty list of peers, so it builds no other replica.
 //
@@ -13,11 +13,13 @@ import type { Model } from './model.js';
  * @param needsReplica this host has a problem, so the guest may have to move
  */
 export function isProtectionOff(
-  { protect, replica_wanted_until = -Infinity }: Pick<Model, 'protect' | 'replica_wanted_until'>,
+  model: Pick<Model, 'protect' | 'replica_wanted_until' | 'demote_postponed_until'>,
   needsReplica: boolean,
   now: number,
 ): boolean {
-  return protect === false && !needsReplica && now >= replica_wanted_until;
+  const { protect, replica_wanted_until = -Infinity, demote_postponed_until } = model;
+  const isLeaving = now < replica_wanted_until || demote_postponed_until !== undefined;
+  return protect === false && !needsReplica && !isLeaving;
 }
 
 /** Whether the engine gets no peers. It keeps them while a replica may exist, because it may have to reconnect. Pure. */

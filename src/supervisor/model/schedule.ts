@@ -41,6 +41,12 @@ function mayAwaitPacemaker({ observation, unfenced }: Model): boolean {
 export const SCHEDULE = {
   /** Refreshes the observation. An empty instance then reads its peers' states. */
   tick: ({ started_at }, last) => after(started_at, last, limits.tick_ms),
+  /** With protect=false, the primary is about to close the link. Its output then waits until this node has noticed that. */
+  link({ protect, observation }, last) {
+    const { state, peer } = observation?.engine ?? {};
+    const isExpected = protect === false && state === 'in-sync' && peer?.connected === true;
+    return isExpected ? last.ended_at + limits.link_poll_ms : Infinity;
+  },
   grant: ({ is_grant_due }) => (is_grant_due ? -Infinity : Infinity),
   fencing({ fencing, link_down_at }, last, now) {
     if (fencing === 'waiting') return last.ended_at + fencingPollMs(link_down_at ?? now, now);
@@ -58,6 +64,8 @@ export const SCHEDULE = {
   unpromoted: whenQuiet(({ observation }, last) =>
     after(observation?.resumed_at, last, limits.unpromoted_check_ms),
   ),
+  postponed: ({ demote_postponed_until, operations }, last) =>
+    demote_postponed_until === undefined || operations.length > 0 ? Infinity : last.ended_at + limits.tick_ms,
   boot: (model, last) =>
     isActive(model) ? after(model.boot_wait?.at, last, limits.boot_check_ms) : Infinity,
   announce: ({ unfenced }, last) => after(unfenced?.at, last, limits.announce_ms),

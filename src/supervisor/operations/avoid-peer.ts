@@ -74,9 +74,14 @@ export class PeerAvoider {
     const { paths, store, log } = this.#parts;
     const last = this.#attempt;
     if (last?.generation === generation && monotonic() - last.at < limits.avoid_retry_ms) return;
-    // A demote that has begun during the query counts on the replica.
-    if (!(await hasQuorum()) || store.model.operations.length > 0) return;
-    await withEngine(paths.engine_socket, (client) => client.avoidPeer());
+    if (delay) {
+      // A demote that has begun during the query counts on the replica.
+      if (!(await hasQuorum()) || store.model.operations.length > 0) return;
+      await withEngine(paths.engine_socket, (client) => client.avoidPeer());
+    } else {
+      store.update({ unwanted_replica: generation });
+      store.watchFencing();
+    }
     this.#attempt = { generation, at: monotonic() };
     const trouble = delay && describeDelay(delay, peer.node ?? 'the secondary').reason;
     log.warn({ trouble }, `giving up the replica because of ${delay ? 'max_delay' : 'protect=false'}`);

@@ -12,6 +12,7 @@ import { nextTransition } from '../../pacemaker/transition-graph.js';
 import { parseNodeState } from '../../state/attribute.js';
 import { chooseSwapGeneration } from './swap-generation.js';
 import { awaitTarget } from './await-target.js';
+import { PostponedDemote } from './postponed-demote.js';
 import { reconnectForSwitchover } from './reconnect.js';
 import type { ShutdownPlan } from '../health/stop-unhealthy-guest.js';
 import type { EngineSession } from '../process/engine-session.js';
@@ -30,6 +31,7 @@ type Demotion = DemotePlan & { readonly leave: () => void };
 
 /** Runs the demote operation. It occupies the queue and may wait for fencing steps, which run concurrently. */
 export class Demoter {
+  readonly postponed: PostponedDemote;
   readonly #parts: SupervisorParts;
   readonly #state: ResourceState;
   readonly #coordinator: FencingCoordinator;
@@ -43,6 +45,7 @@ export class Demoter {
     coordinator: FencingCoordinator,
     settings: SettingsReconciler,
   ) {
+    this.postponed = new PostponedDemote(parts);
     this.#parts = parts;
     this.#state = state;
     this.#coordinator = coordinator;
@@ -123,12 +126,14 @@ export class Demoter {
         return;
       }
     }
-    await this.#endDemotion(engine.role);
+    if (this.#parts.store.model.demote_postponed_until === undefined) await this.#endDemotion(engine.role);
   }
 
   /** @returns the session, or undefined if no engine is running */
   async #beginDemotion(): Promise<EngineSession | undefined> {
     forgetDegraded(this.#parts.paths.run_dir);
+    // A postponement has expired, or the administrator has removed it.
+    this.#parts.store.update({ demote_postponed_until: undefined });
     await this.#state.endEarlyResume();
     return this.#parts.store.model.phase === 'running' ? this.#state.local.session : undefined;
   }
@@ -206,8 +211,10 @@ export class Demoter {
       ]);
     }
     const mayGetReplica = !engine.journal || (await this.#mayGetReplicaAfterMerge(session));
-    if (mayGetReplica && engine.state !== 'protected')
+    if (mayGetReplica && engine.state !== 'protected') {
       await reconnectForSwitchover(this.#parts, session, this.#settings, until.end);
+      if (await this.postponed.begin(session, until.end)) return;
+    }
     await this.#handOver(session, until, swapGeneration, mayGetReplica);
   }
 

@@ -113,6 +113,35 @@ test('a standby of the primary moves the guest with all its writes, and protecti
   await setProtect('true');
 });
 
+test('a standby keeps the guest although its replica needs longer than the demote timeout', async () => {
+  const primary = await guest.protected();
+  const [traffic, boots] = [await startTraffic(guest), await guest.coldBoots()];
+  const update = (settings: string) => run(primary, `pcs resource update ${RESOURCE} ${settings} --wait`);
+  await update('protect=false resync_rate=1 op demote timeout=20s');
+  await turnedOff();
+  // A new instance needs all of the RAM, and the rate limit makes that outlast the timeout.
+  await run(guest.other(primary), `pcs node standby ${guest.other(primary)} --wait`);
+  await run(guest.other(primary), `pcs node unstandby ${guest.other(primary)} --wait`);
+  await run(primary, `pcs node standby ${primary}`);
+  const promoted = new RegExp(`Promoted ${primary} \\(.*unmanaged`);
+  await expect.poll(() => run(primary, 'crm_mon -1'), POLL).toMatch(promoted);
+  await sleep(10_000);
+  expect(await run(primary, 'crm_mon -1')).toMatch(promoted);
+  expect(await guest.engine(primary)).toMatchObject({ state: 'syncing' });
+  expect(await run(primary, 'KEMARI_REPLICA_WAIT=2 kemari await-replicas')).toContain('waiting up to 2 s');
+  await traffic.answered(50);
+
+  await guest.promotedOn(guest.other(primary), 400_000);
+  await guest.lab.settled(WAIT.timeout_ms);
+  expect(await run(primary, 'cibadmin --query --scope resources')).not.toContain('is-managed');
+  await run(primary, `pcs node unstandby ${primary}`);
+  await update('protect=true resync_rate= op demote timeout=120s');
+  await guest.protected();
+  await expect.poll(() => run(primary, 'crm_mon -1'), POLL).not.toContain('Failed');
+  await traffic.answered(50);
+  expect(await guest.coldBoots()).toBe(boots);
+});
+
 test('the wait before Pacemaker stops gives the guest a replica', async () => {
   const traffic = await startTraffic(guest);
   await setProtect('false');
