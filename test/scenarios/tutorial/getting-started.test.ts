@@ -4,13 +4,12 @@
 // - The fence agent is that of the test cluster. This is the only change to a command.
 // - Debian's packages are already installed, and the test cluster stands in for Debian's sample cluster.
 // - A script replaces systemctl. After its fencing, a node gets its bridge and its cluster from boot.sh.
-// - The guest runs under software emulation, and is on br0 before the import.
+// - The guest runs under software emulation, and is on br0 before the adoption.
 import { randomUUID } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFailed, test } from 'vitest';
-import { exitCode } from '../../../src/pacemaker/exit-codes.js';
 import { writeStory } from '../../chaos/timeline.js';
 import { Lab } from '../../lab/lab.js';
 import { startLibvirtd } from '../../lab/libvirt.js';
@@ -36,14 +35,17 @@ const HOME = '/var/home';
 const DISK = '/var/lib/libvirt/images/vm1.qcow2';
 const PAGE_FENCE_DEVICE = /fence_apc_snmp .*/;
 const LAB_FENCE_DEVICE = "fence_lab pcmk_host_list='n1 n2'";
-const STATUS_OF_STOPPED_VM = 'kemari status vm1';
+/** These commands ask only on a terminal. The password prompts would discard early input on one. */
+const NEEDS_TERMINAL = /^kemari (?:adopt|drill|release) /;
 const PASSWORD = randomUUID();
 /** What the reader types after a command that begins with these words. */
 const ANSWERS: Readonly<Record<string, string>> = {
   'apt install': 'y\n',
   passwd: `${PASSWORD}\n${PASSWORD}\n`,
   'pcs host auth': `${PASSWORD}\n`,
+  'kemari adopt': 'y\n',
   'kemari drill': 'y\n',
+  'kemari release': 'y\n',
 };
 /** Corosync's default. It determines how long a fenced node stays off. */
 const TOKEN_MS = 3000;
@@ -51,8 +53,6 @@ const TOKEN_MS = 3000;
 const COMMAND_TIMEOUT_MS = 960_000;
 
 const remaining = readSteps(await readFile(join(PROJECT, 'docs/getting-started.md'), 'utf8'));
-/** The output of all commands so far. */
-let printed = '';
 let lab: Lab;
 let guest: ProtectedGuest;
 let failed = false;
@@ -60,8 +60,7 @@ let failed = false;
 async function runOn(host: string, step: Step): Promise<void> {
   const command = step.command.replace(PAGE_FENCE_DEVICE, LAB_FENCE_DEVICE);
   const input = Object.entries(ANSWERS).find(([words]) => command.startsWith(words))?.[1] ?? '';
-  // The drill asks only on a terminal. The password prompts would discard early input on one.
-  const shell = command.startsWith('kemari drill')
+  const shell = NEEDS_TERMINAL.test(command)
     ? ['script', '-qec', command, '/dev/null']
     : ['bash', '-ec', `exec 2>&1\n${command}`];
   const { exit_code, stdout } = await lab.exec(host, ['env', `--chdir=${HOME}`, `HOME=${HOME}`, ...shell], {
@@ -70,9 +69,8 @@ async function runOn(host: string, step: Step): Promise<void> {
   });
   const transcript = `${host}# ${command}\n${stdout}\n`;
   console.log(transcript);
-  expect(exit_code, transcript).toBe(command === STATUS_OF_STOPPED_VM ? exitCode.not_running : 0);
+  expect(exit_code, transcript).toBe(0);
   expect(stdout, transcript).toMatch(outputPattern(step));
-  printed += `${stdout}\n`;
 }
 
 /** Runs the page's next commands, and stops before the one that begins with `words`. Without them, runs all. */
@@ -125,7 +123,7 @@ describe('the tutorial', { timeout: 1_800_000 }, () => {
   });
 
   test('passes the selftest on both nodes', async () => {
-    await followUntil('virsh dumpxml');
+    await followUntil('kemari adopt');
   });
 
   test('protects a libvirt guest, which keeps its device names', async () => {
@@ -137,10 +135,9 @@ describe('the tutorial', { timeout: 1_800_000 }, () => {
     await waitForBoot(lab);
     inventory = await readInventory(lab);
 
-    await followUntil('mkdir');
-    expect(printed, 'the report has the next command').toContain(`\n  ${remaining[0]?.command ?? ''}\n`);
+    const boot_id = await readBootId(lab);
     await followUntil('kemari tune');
-    await waitForBoot(lab);
+    await waitForBoot(lab, boot_id);
     expect(await readInventory(lab)).toEqual(inventory);
   });
 
@@ -148,7 +145,7 @@ describe('the tutorial', { timeout: 1_800_000 }, () => {
     const stream = await SshStream.open(lab);
     await stream.waitForProgress();
     const detector = await SplitBrainDetector.since(guest);
-    for (const next of ['kemari doctor', 'kemari drill vm1 --fence', 'pcs resource ban']) {
+    for (const next of ['kemari doctor', 'kemari drill vm1 --fence', 'kemari release']) {
       await followUntil(next);
       await stream.waitForProgress();
       await letClusterSettle();
@@ -162,6 +159,8 @@ describe('the tutorial', { timeout: 1_800_000 }, () => {
   });
 
   test('returns the guest to libvirt with its data', async () => {
+    // The drill has rebooted n2.
+    await lab.node('n2').run(['/run/project/test/scenarios/tutorial/start-sshd.sh']);
     const boot_id = await readBootId(lab);
     await followUntil();
     await waitForBoot(lab, boot_id);

@@ -21,8 +21,7 @@ install -d -m 700 "$home" "$home/.ssh"
 install -m 600 /srv/id_ed25519 "$home/.ssh/"
 install -m 600 /srv/id_ed25519.pub "$home/.ssh/authorized_keys"
 printf '%s\n' 'StrictHostKeyChecking accept-new' 'BatchMode yes' >"$home/.ssh/config"
-mkdir -p /run/sshd
-/usr/sbin/sshd -f /dev/null -h /srv/id_ed25519 -o PasswordAuthentication=no -o 'Subsystem sftp internal-sftp'
+/run/project/test/scenarios/tutorial/start-sshd.sh
 
 # The hosts reach no mirror. Without its lists, apt uses the installed packages and seeks no upgrade or recommendation.
 rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin
