@@ -19,7 +19,7 @@ import { collectTuneEvidence } from '../tune-evidence.js';
 import { observe, type AdoptRequest, type Observation } from './adopt-evidence.js';
 import { planAdoption, type AdoptPlan } from './plan-adopt.js';
 import type { DiskMode } from './plan-disks.js';
-import { returnToLibvirt } from './release.js';
+import { returnToLibvirt, type Return } from './release.js';
 import { readSaved, type Origin } from './saved-definition.js';
 import { refuse, Session, type SessionOptions } from './session.js';
 import { describeStep, type Step } from './step.js';
@@ -182,18 +182,17 @@ async function handOver(
   await session.run(confirmed.files);
   const plan = await after('files');
   await session.run(plan.checks);
-  try {
-    await session.run(plan.leave);
-    await session.run((await after('leave')).create);
-  } catch (error) {
-    await giveUp(session, request.resource, messageOf(error));
-  }
+  const { create } = await session
+    .run(plan.leave)
+    .then(() => after('leave'))
+    .catch((error: unknown) => giveUp(session, request.resource, messageOf(error), { is_undo: true }));
+  await session.run(create).catch((error: unknown) => giveUp(session, request.resource, messageOf(error)));
 }
 
 /** @throws AgentError always */
-async function giveUp(session: Session, resource: string, reason: string): Promise<never> {
+async function giveUp(session: Session, resource: string, reason: string, how: Return = {}): Promise<never> {
   session.say(`The adoption has failed (${reason}).`, `Returning ${resource} to libvirt.`);
-  const outcome = await returnToLibvirt(session, resource).then(
+  const outcome = await returnToLibvirt(session, resource, how).then(
     () => `libvirt has ${resource} again`,
     (error: unknown) =>
       `The return to libvirt failed too (${messageOf(error)}). Continue it with kemari release ${resource}`,

@@ -60,8 +60,8 @@ export function planAdoption(
   evidence: AdoptEvidence,
 ): AdoptPlan | (Refusal & { readonly unknown: readonly Disk[] }) {
   const { resource, vm, own, others, import_options } = evidence;
-  const disks = planDisks({ ...evidence, disks: vm.disks });
   const files = planFiles(evidence);
+  const disks = planDisks({ ...evidence, disks: vm.disks }, files.steps);
   const reasons = [
     ...evidence.cluster_problems,
     ...[own, ...others].flatMap((report) =>

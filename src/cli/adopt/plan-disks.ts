@@ -4,7 +4,7 @@ import { privateCreationCommand } from '../../config/disk-location.js';
 import { nameOfSource } from '../../domain/disk-source.js';
 import type { Disk } from '../../domain/vm.js';
 import { formatBytes } from '../progress.js';
-import type { AdoptReport, DiskReport } from './report.js';
+import type { AdoptReport, DiskReport, Place } from './report.js';
 import type { Step } from './step.js';
 
 export type DiskMode = 'auto' | 'shared' | 'replicated';
@@ -38,7 +38,9 @@ const NEW_IMAGE_BYTES = 2 ** 20;
 
 const SINGLE_STEPS = 'follow "The single steps" in docs/migrating.md';
 
-export function planDisks({ disks, own, others, chosen, named, exclusive_mounts }: DiskEvidence): DiskPlan {
+/** @param files the steps that install the other files, whose copies need space too */
+export function planDisks(evidence: DiskEvidence, files: readonly Step[]): DiskPlan {
+  const { disks, own, others, chosen, named, exclusive_mounts } = evidence;
   const [modes, unknown, steps, reasons] = [
     new Map<string, DiskMode>(),
     [] as Disk[],
@@ -46,6 +48,17 @@ export function planDisks({ disks, own, others, chosen, named, exclusive_mounts 
     [] as string[],
   ];
   const needed = new Map<string, number>();
+  const reserve = (what: string, node: string, { mount, free_bytes }: Place, more: number) => {
+    const key = `${node} ${mount}`;
+    const bytes = (needed.get(key) ?? 0) + more;
+    needed.set(key, bytes);
+    if (bytes > (free_bytes ?? Infinity))
+      reasons.push(`${what} does not fit on ${node}: free ${formatBytes(bytes)} in ${mount} there`);
+  };
+  for (const step of files.filter((one) => one.kind === 'copy')) {
+    const place = others.find(({ node }) => node === step.node)?.host.places[step.path];
+    if (place) reserve(step.path, step.node, place, own.host.places[step.path]?.bytes ?? 0);
+  }
   for (const name of named)
     if (!disks.some((disk) => disk.name === name && !disk.read_only))
       reasons.push(`--disk-mode names ${name}, which is no writable disk of the VM: remove it`);
@@ -81,11 +94,8 @@ export function planDisks({ disks, own, others, chosen, named, exclusive_mounts 
           if (why !== undefined || mode !== 'replicated') continue;
           if (!peer.found) steps.push(createBlank(disk, found.bytes, peer.node));
           if (peer.found?.is_file === false) continue;
-          const key = `${peer.node} ${peer.mount}`;
-          const bytes = (needed.get(key) ?? 0) + found.allocated_bytes - (peer.found?.allocated_bytes ?? 0);
-          needed.set(key, bytes);
-          if (bytes > (peer.free_bytes ?? Infinity))
-            refuse(`does not fit on ${peer.node}: free ${formatBytes(bytes)} in ${peer.mount} there`);
+          const bytes = found.allocated_bytes - (peer.found?.allocated_bytes ?? 0);
+          reserve(`disk ${disk.name}: ${path}`, peer.node, peer, bytes);
         }
       }
     }
@@ -96,7 +106,24 @@ export function planDisks({ disks, own, others, chosen, named, exclusive_mounts 
     reasons.push(
       `disk ${replicated.join(', ')}: the first MiB is zero, so the disk counts as blank: give it a partition table`,
     );
+  if (unknown.length === 0) reasons.push(...others.flatMap((peer) => storesWithData(peer, modes)));
   return { modes, unknown, steps, reasons };
+}
+
+/**
+ * The first boot would select one node's UEFI variables and TPM state, and the initial sync would overwrite the others.
+ * A store beside a shared disk is the same file on all nodes.
+ */
+function storesWithData({ node, host }: AdoptReport, modes: DiskPlan['modes']): string[] {
+  const shared = [...modes]
+    .filter(([, mode]) => mode !== 'replicated')
+    .map(([name]) => host.disks[name]?.mount);
+  return host.stores
+    .filter(({ mount }) => !shared.includes(mount))
+    .map(
+      ({ path }) =>
+        `${path} has data on ${node}, and adopt overwrites no data: move it away there, or move it to this node if the guest last ran there`,
+    );
 }
 
 function isSameStorage({ identity }: Found, peer: Peer): boolean {

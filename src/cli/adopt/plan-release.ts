@@ -18,7 +18,7 @@ export interface ReleaseEvidence {
   readonly others: readonly ReleaseReport[];
   /** Undefined once the resource is deleted. */
   readonly configured: (ConfiguredVm & Pick<Protection, 'primary' | 'protected' | 'nodes'>) | undefined;
-  /** The file for `virsh define`, or why it must not be used. */
+  /** The file for `virsh define`, or why libvirt must not use that file or the domain that it already has. */
   readonly definition: string | Refusal;
   readonly origin: Origin | undefined;
   /** `unexported`: libvirt's directory lacks the state in Kemari's file. `superseded`: libvirt has written a later one. */
@@ -45,10 +45,12 @@ export function planRelease(evidence: ReleaseEvidence): ReleasePlan | Refusal {
   const must_stop = configured !== undefined && (is_active || !configured.disabled);
   const dangers = all.flatMap((report) => whyUnsafe(evidence, report, has_run));
   if (dangers.length > 0) return { reasons: dangers };
+  // A domain that runs, or that an adoption has not undefined yet, is libvirt's own.
+  const is_trusted = own.libvirt !== null && (!has_run || own.libvirt.state !== SHUT_OFF);
   const reasons = [
     // A guest that runs has no final state yet. The plan is made again after its shutdown.
     ...(must_stop ? whyCannotStop(evidence, configured) : whyNotNewest(evidence, has_run)),
-    ...(typeof definition === 'string' || own.libvirt ? [] : definition.reasons),
+    ...(typeof definition === 'string' || is_trusted ? [] : definition.reasons),
   ];
   if (reasons.length > 0) return { reasons };
   const here = (...words: readonly string[]) => runOn(own.node, ...words);

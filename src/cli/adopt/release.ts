@@ -13,7 +13,7 @@ import { warnOfDuplicates } from '../../ownership/duplicates.js';
 import { namesOfNodes } from '../../pacemaker/cib.js';
 import { valuesOf } from '../../pacemaker/parameter-texts.js';
 import { cibConfiguration, clusterStatus } from '../../pacemaker/tools.js';
-import { checkDefinition } from './definition-check.js';
+import { checkDefinedDomain, checkDefinition, type DefinitionCheck } from './definition-check.js';
 import { planRelease, type ReleaseEvidence, type ReleasePlan } from './plan-release.js';
 import { readSaved, savedPath } from './saved-definition.js';
 import { refuse, Session, type SessionOptions } from './session.js';
@@ -26,13 +26,23 @@ export interface ReleaseOptions extends SessionOptions {
   readonly definition: string | undefined;
 }
 
+export interface Return {
+  /** The file that replaces the saved definition. */
+  readonly definition?: string | undefined;
+  /**
+   * This process has seen that Kemari has not run the guest on any node, and has not tried to create the resource since.
+   * This node therefore has the newest data, and needs no answer from the others.
+   */
+  readonly is_undo?: boolean;
+}
+
 type Planned = ReleasePlan & Pick<ReleaseEvidence, 'origin'>;
 
 export async function release(options: ReleaseOptions, env: Environment): Promise<number> {
   const session = await Session.open('release', options, env);
   const resource = resourceOfArgument(options.resource, env);
   const definition = options.definition === undefined ? undefined : resolve(options.definition);
-  const plan = await readPlan(session, resource, definition);
+  const plan = await readPlan(session, resource, { definition });
   const steps = [...plan.stop, ...plan.remove, ...plan.start];
   if (steps.length === 0) session.say(`libvirt already has ${resource} on ${session.me}.`);
   else {
@@ -42,7 +52,7 @@ export async function release(options: ReleaseOptions, env: Environment): Promis
     );
     if (!options.dry_run) {
       await session.confirm();
-      await returnToLibvirt(session, resource, definition).catch((error: unknown) => {
+      await returnToLibvirt(session, resource, { definition }).catch((error: unknown) => {
         const message = `${messageOf(error)}. The release is incomplete, and the same command continues it`;
         throw error instanceof AgentError ? new AgentError(error.code, message, { cause: error }) : error;
       });
@@ -56,18 +66,14 @@ export async function release(options: ReleaseOptions, env: Environment): Promis
 }
 
 /** Plans again before each stage, because the stage before it changes the evidence. @throws AgentError */
-export async function returnToLibvirt(
-  session: Session,
-  resource: string,
-  definition?: string,
-): Promise<void> {
+export async function returnToLibvirt(session: Session, resource: string, how: Return): Promise<void> {
   const stages = ['stop', 'remove', 'start'] as const;
-  let plan = await readPlan(session, resource, definition);
+  let plan = await readPlan(session, resource, how);
   for (const stage of stages) {
     if (plan[stage].length === 0) continue;
     await session.run(plan[stage]);
     if (stage === 'start') break;
-    plan = await readPlan(session, resource, definition);
+    plan = await readPlan(session, resource, how);
     if (plan.stop.length + plan[stage].length > 0)
       throw new AgentError(
         'unavailable',
@@ -89,7 +95,7 @@ export async function returnToLibvirt(
     );
 }
 
-async function readPlan(session: Session, resource: string, given: string | undefined): Promise<Planned> {
+async function readPlan(session: Session, resource: string, how: Return): Promise<Planned> {
   const paths = pathsOf(resource, session.env);
   const [cib, status, saved] = await Promise.all([cibConfiguration(), clusterStatus(), readSaved(resource)]);
   const configured = status.vms.find(({ id }) => id === resource);
@@ -100,7 +106,8 @@ async function readPlan(session: Session, resource: string, given: string | unde
   const absent = nodes.filter(
     (node) => !status.nodes.some((one) => one.name === node && one.online && !one.unclean),
   );
-  if (absent.length > 0)
+  const needsPeers = !how.is_undo || configured !== undefined;
+  if (needsPeers && absent.length > 0)
     refuse({
       reasons: absent.map((node) => `${node} is offline, and may have newer state of ${resource}: start it`),
     });
@@ -108,24 +115,29 @@ async function readPlan(session: Session, resource: string, given: string | unde
   const vm = await readVm(values.config, { qemu_commandline: true });
   if (vm.xen)
     refuse({ reasons: [`${resource} is a Xen guest: follow "The single steps back" in docs/migrating.md`] });
+  // An undo still asks each peer that is online, because someone may have started the guest there.
+  const survey = (node: string) =>
+    session.survey([node], { resource, domain: { name: vm.name, uuid: vm.uuid } }).catch((error: unknown) => {
+      if (needsPeers || node === session.me) throw error;
+      return [];
+    });
   const [reports, overview, duplicates] = await Promise.all([
-    session.survey(nodes, { resource, domain: { name: vm.name, uuid: vm.uuid } }),
+    Promise.all(nodes.filter((node) => !absent.includes(node)).map(survey)).then((lists) => lists.flat()),
     readOverview(session.env, resource, status),
     warnOfDuplicates(vm, values.config, ''),
   ]);
   const all = reports.flatMap(({ copies, ...report }) => (copies ? [{ ...report, copies }] : []));
   const [own, protection] = [all.find(({ node }) => node === session.me), overview.vms[0]?.protection];
-  if (!own || !protection || all.length < nodes.length)
+  if (!own || !protection || all.length < reports.length)
     throw new AgentError(
       'protocol',
       'a node has sent an incomplete report: install the same release on all nodes',
     );
-  const file = given ?? (saved && savedPath(resource));
+  const file = how.definition ?? (saved && savedPath(resource));
   const missing = `${session.me} has no saved definition of ${resource}: add --definition FILE with libvirt's domain XML, or with ${values.config}`;
-  const check =
-    own.libvirt || file === undefined
-      ? { name: vm.name, reasons: [missing] }
-      : await checkDefinition(file, values.config);
+  let check: DefinitionCheck = { name: vm.name, reasons: [missing] };
+  if (own.libvirt) check = await checkDefinedDomain(own.libvirt.name, values.config);
+  else if (file !== undefined) check = await checkDefinition(file, values.config);
   // Such a VM would boot from the disk as soon as this resource is deleted.
   const reasons = [
     ...check.reasons,

@@ -36,12 +36,17 @@ export type LibvirtDomain = v.InferOutput<typeof libvirtDomain>;
 
 export const SHUT_OFF = 'shut off';
 
-const diskReport = v.object({
+const place = v.object({
   /** The mount point that holds the path, or would hold it. */
   mount: v.string(),
   /** No other host can mount that file system at the same time. */
   is_local: v.boolean(),
   free_bytes: v.nullable(v.number()),
+});
+export type Place = v.InferOutput<typeof place>;
+
+const diskReport = v.object({
+  ...place.entries,
   /** Null if the path does not exist. */
   found: v.nullable(
     v.object({
@@ -68,6 +73,10 @@ const hostReport = v.object({
   disks: v.record(v.string(), diskReport),
   /** The digests of the requested files that exist, by path. */
   files: v.record(v.string(), v.string()),
+  /** Where each requested file is or would be, by path. A missing file has 0 bytes. */
+  places: v.record(v.string(), v.object({ ...place.entries, bytes: v.number() })),
+  /** The UEFI variables and the TPM state that a guest has written, unless they are on a network or cluster file system. */
+  stores: v.array(v.object({ path: v.string(), mount: v.string() })),
 });
 export type HostReport = v.InferOutput<typeof hostReport>;
 

@@ -63,7 +63,7 @@ export async function readDomainState(id: DomainId): Promise<LibvirtDomain | nul
     if (namesake === undefined) return null;
     throw new AgentError(
       'refused',
-      `libvirt has a domain ${id.name} with another UUID, and could start a second copy: when it is shut off, run virsh undefine --keep-nvram ${namesake}, or rename it with virsh domrename`,
+      `libvirt has a domain ${id.name} with another UUID, and could start a second copy: when it is shut off, run virsh undefine --keep-nvram --keep-tpm ${namesake}, or rename it with virsh domrename`,
     );
   }
   const [info, lists] = await Promise.all([

@@ -13,7 +13,10 @@ import {
 import type { Origin } from './saved-definition.js';
 import { commandLine } from './step.js';
 
-/** Above the promotion scores, so that the guest moves, but finite, so that a rejoin restarts no instance. */
+/**
+ * The distance between two node preferences. It is above the promotion scores, so that the guest moves. The scores stay
+ * finite, so that a rejoin restarts no instance.
+ */
 const PREFERENCE = 50_000;
 
 export function virtualDomains(cib: Element): Primitive[] {
@@ -76,7 +79,13 @@ function replacementOf(cib: Element, id: string, { name, attributes, children }:
     return `pcs constraint order ${get('first')} then ${clone}${isClone(get('first')) ? '' : ' kind=Optional'}`;
   }
   if (parseScore(get('score')) <= 0) return null;
-  if (name === 'rsc_location') return `pcs constraint location ${clone} prefers ${get('node')}=${PREFERENCE}`;
+  if (name === 'rsc_location') {
+    const scores = descendants(cib, name)
+      .filter((one) => one.attributes.get('rsc') === id)
+      .map((one) => parseScore(one.attributes.get('score')));
+    const rank = new Set(scores.filter((one) => one > 0 && one <= parseScore(get('score')))).size;
+    return `pcs constraint location ${clone} prefers ${get('node')}=${rank * PREFERENCE}`;
+  }
   if (name !== 'rsc_colocation') return null;
   const score = get('score') === 'INFINITY' ? '' : ` ${get('score')}`;
   if (get('with-rsc') === id)

@@ -22,7 +22,14 @@ function disk(found: Partial<DiskReport['found']>, place: Partial<DiskReport> = 
 
 function report(node: string, host: Partial<HostReport>, rest: Partial<AdoptReport> = {}): AdoptReport {
   const defaults = { problems: [], available_mib: 1024, cpu: CPU, disks: { vda: disk({}) }, files: PREPARED };
-  return { node, libvirt: null, is_active: false, durable: null, host: { ...defaults, ...host }, ...rest };
+  return {
+    node,
+    libvirt: null,
+    is_active: false,
+    durable: null,
+    host: { ...defaults, places: {}, stores: [], ...host },
+    ...rest,
+  };
 }
 
 const own = (host: Partial<HostReport>) => ({ own: report('n1', host, { libvirt: domain() }) });
@@ -105,7 +112,29 @@ test("the operator's answer becomes the parameter", () => {
   expect(linesOf(create)[0]).toContain(' disk_mode=vda:shared ');
 });
 
+const withCd = (bytes: number) => {
+  const places = (size: number) => ({
+    '/cd.iso': { mount: '/', is_local: true, free_bytes: 8192, bytes: size },
+  });
+  return {
+    bases: ['/cd.iso'],
+    ...own({ files: { ...PREPARED, '/cd.iso': 'cd' }, places: places(bytes) }),
+    ...other({ disks: { vda: disk(null) }, places: places(0) }),
+  };
+};
+
+test('a disk and a copied image may fill the free space together', () => {
+  expect(linesOf(accepted(withCd(7168)).files)).toContain('n2: # receive a copy of /cd.iso');
+});
+
+test("a store on the mount of a shared disk is not the peer's own", () => {
+  expect(accepted(other({ stores: [{ path: '/vars.fd', mount: '/' }] })).files).toEqual([]);
+});
+
 test.each<[string, Partial<AdoptEvidence>]>([
+  [`${DISK} does not fit on n2`, withCd(7169)],
+  ['/vars.fd has data on n2', other({ stores: [{ path: '/vars.fd', mount: '/var' }] })],
+  ['/tpm has data on n2', other({ stores: [{ path: '/tpm', mount: '/' }], disks: { vda: disk(null) } })],
   [`${DISK} has data on n2`, disks(disk({}), disk({ identity: 'b' }))],
   [
     `${DISK} has data on n2`,

@@ -94,7 +94,23 @@ test('a VM that Kemari has not run keeps its TPM state, and has no outdated copy
   expect(plan(changes)).toMatchObject({ outdated: [] });
 });
 
+const LEFTOVER = { configured: undefined, definition: { reasons: ['an old disk'] } };
+
+test('an undone adoption starts the domain that libvirt still has, without a peer', () => {
+  const changes = {
+    ...LEFTOVER,
+    ...own({ durable: null, libvirt: domain({ state: 'shut off' }) }),
+    others: [],
+  };
+  expect(steps(changes)).toEqual(['n1: virsh start vm1', remove('n1')]);
+});
+
 test.each<[string, Partial<ReleaseEvidence>]>([
+  ['an old disk', { ...LEFTOVER, ...own({ libvirt: domain({ state: 'shut off' }) }) }],
+  [
+    'libvirt has the domain vm1 on n2',
+    { configured: undefined, ...own({ durable: null }), ...other({ durable: null, libvirt: domain() }) },
+  ],
   ['n2 has the newest state', other({ durable: state(4, 'n2', 'clean') })],
   [
     'n2 has the newest state',

@@ -53,6 +53,20 @@ test.each([
   expect(describe(constraint)?.constraints).toMatchObject([{ replacement }]);
 });
 
+test('node preferences keep their order', () => {
+  const scores = ['INFINITY', '20', '100', '20', '-5'];
+  const constraints = scores.map(
+    (score, index) => `<rsc_location rsc="vm1" node="n${index}" score="${score}"/>`,
+  );
+  const found = describe(
+    `${constraints.join('')}<rsc_location rsc="data" node="n1" score="1"/>`,
+  )?.constraints;
+  expect(found?.map(({ replacement }) => replacement?.split(' ').at(-1))).toEqual([
+    ...['n0=150000', 'n1=50000', 'n2=100000', 'n3=50000'],
+    undefined,
+  ]);
+});
+
 test('only a file system that is not cloned is exclusive', () => {
   expect(exclusiveMounts(cibOf(''))).toEqual(['/data']);
 });

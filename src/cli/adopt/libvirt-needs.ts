@@ -1,0 +1,61 @@
+// Checks that this node has the objects that a libvirt definition refers to. `virsh define` accepts a definition without them,
+// and only `virsh start` fails. Kemari needs none of libvirt's objects, so a node that has run the guest may lack them.
+import { descendants, findAll, parseXml, type Element } from '../../common/xml.js';
+import { listLinks } from '../../host/links.js';
+import { commandLine } from './step.js';
+import { virsh } from './virsh.js';
+
+function attributesOf(elements: readonly Element[], name: string): string[] {
+  return [...new Set(elements.flatMap(({ attributes }) => attributes.get(name) ?? []))];
+}
+
+function succeeds(...args: readonly string[]): Promise<boolean> {
+  return virsh(...args).then(
+    () => true,
+    () => false,
+  );
+}
+
+/** The UUID and the usage of each secret. The table of `virsh secret-list` escapes some characters of a usage. */
+async function listSecrets(): Promise<string[]> {
+  const names: string[] = [];
+  for (const [uuid] of (await virsh('secret-list')).matchAll(/(?<=^ *)[\da-f-]{36}/gm)) {
+    const usages = findAll(parseXml(await virsh('secret-dumpxml', uuid)), 'usage');
+    names.push(uuid, ...usages.flatMap(({ children }) => children.map(({ text }) => text)));
+  }
+  return names;
+}
+
+/** @returns each missing object, with its remedy. @throws AgentError if libvirt does not answer */
+export async function missingInLibvirt(domain: Element): Promise<string[]> {
+  const missing: string[] = [];
+  const lacks = (what: string, remedy: string) => missing.push(`${what}, which this node lacks: ${remedy}`);
+  const sources = findAll(domain, 'devices/interface/source');
+  for (const name of attributesOf(sources, 'network'))
+    if (!(await virsh('net-list', '--name')).split('\n').some((row) => row.trim() === name))
+      lacks(
+        `the active network ${name}`,
+        `define it if necessary, and run ${commandLine('virsh', 'net-start', name)}`,
+      );
+  const bridged = sources.filter(({ attributes }) => !attributes.has('network'));
+  for (const name of attributesOf(bridged, 'bridge'))
+    if (!(await listLinks()).some((link) => link.name === name)) lacks(`the bridge ${name}`, 'create it');
+  for (const name of attributesOf(findAll(domain, 'devices/interface/filterref'), 'filter'))
+    if (!(await succeeds('nwfilter-dumpxml', '--nwfilter', name)))
+      lacks(`the network filter ${name}`, 'define it with virsh nwfilter-define');
+  for (const { attributes } of descendants(domain, 'source')) {
+    const [pool, volume] = [attributes.get('pool'), attributes.get('volume') ?? ''];
+    // A pool does not list an image that adopt has created until its next refresh.
+    if (pool !== undefined && !(await succeeds('vol-path', '--pool', pool, '--vol', volume)))
+      lacks(
+        `the volume ${volume} of the pool ${pool}`,
+        `define and start the pool if necessary, and run ${commandLine('virsh', 'pool-refresh', pool)}`,
+      );
+  }
+  const secrets = descendants(domain, 'secret');
+  const uuids = attributesOf(secrets, 'uuid').map((uuid) => uuid.toLowerCase());
+  for (const name of [...uuids, ...attributesOf(secrets, 'usage')])
+    if (!(await listSecrets()).includes(name))
+      lacks(`the libvirt secret ${name}`, 'create it with virsh secret-define and virsh secret-set-value');
+  return missing;
+}
