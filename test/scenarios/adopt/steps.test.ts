@@ -4,6 +4,7 @@ import { domainXml } from '../../lab/kemari/domain.js';
 import { openShell } from '../../lab/kemari/shell-session.js';
 import type { Lab } from '../../lab/lab.js';
 import { virsh } from '../../lab/libvirt.js';
+import { waitFor } from '../../lab/wait-for.js';
 import { expectRefusal } from '../operations/disk-commands.js';
 import type { ProtectedGuest } from '../protected-guest.js';
 import { owners, shell, startHosts, succeed, useConsecutiveSteps } from './hosts.js';
@@ -12,6 +13,12 @@ const LOCAL_DISK = '/var/lib/libvirt/images/vm1.img';
 const SHARED_DISK = '/srv/vm1.img';
 const XML_FILE = '/srv/vm1.xml';
 const EMULATOR = '/usr/local/bin/qemu-system-x86_64';
+const UUID = '6f1c1d2e-3a4b-4c5d-8e6f-7a8b9c0d1e2f';
+const OTHER_UUID = '00000000-3a4b-4c5d-8e6f-7a8b9c0d1e2f';
+const TPM_DIRECTORY = `/var/lib/libvirt/swtpm/${UUID}/tpm2`;
+const DEFINE_NETWORK = `virsh net-define <(echo "<network><name>lan</name><forward mode='bridge'/><bridge name='br0'/></network>")`;
+const START_POOL =
+  'virsh pool-define-as images dir --target /var/lib/libvirt/images && virsh pool-start --build images';
 const SLOW = { timeout: 600_000 };
 
 /**
@@ -31,6 +38,10 @@ while IFS= read -r line; do
 done </tmp/output
 wait $! 2>/dev/null`;
 const KILLED = 137;
+
+/** A remote shell that waits for /srv/go if the guest does not run. */
+const HOLDING_SHELL = `virsh domstate vm1 2>&1 | grep -q running || { touch /srv/held; until [ -e /srv/go ]; do sleep 0.1; done; }
+exec ssh "$@"`;
 
 let guest: ProtectedGuest;
 let lab: Lab;
@@ -91,11 +102,21 @@ beforeAll(async () => {
 useConsecutiveSteps(() => lab);
 
 test('adopt checks the other node before it changes anything', SLOW, async () => {
-  await replaceDomain(xmlOf(LOCAL_DISK), LOCAL_DISK);
+  const xml = xmlOf(LOCAL_DISK)
+    .replace("<disk type='file'", "<disk type='volume'")
+    .replace(`file='${LOCAL_DISK}'`, "pool='images' volume='vm1.img'")
+    .replace("<interface type='bridge'", "<interface type='network'")
+    .replace("bridge='br0'", "network='lan'");
+  await replaceDomain(xml, LOCAL_DISK);
+  await succeed(lab, 'n1', `${START_POOL} && ${DEFINE_NETWORK} && virsh net-start lan`);
+  // This pool starts before the image exists.
+  await succeed(lab, 'n2', START_POOL);
   await succeed(lab, 'n1', `virsh define ${XML_FILE} && virsh autostart vm1 && virsh start vm1`);
   await checkDisk('under-libvirt');
   await succeed(lab, 'n2', `ip link set br0 down name br9; install -D /etc/passwd ${LOCAL_DISK}`);
+  await succeed(lab, 'n2', `install -D /etc/passwd ${TPM_DIRECTORY}/tpm2-00.permall`);
   const refused = await shell(lab, 'n1', 'kemari adopt vm1 --yes');
+  expectRefusal(refused, `${TPM_DIRECTORY} has data on n2`);
   expectRefusal(refused, 'n2: this host has no bridge br0');
   expectRefusal(refused, `${LOCAL_DISK} has data on n2`);
   await succeed(
@@ -103,6 +124,12 @@ test('adopt checks the other node before it changes anything', SLOW, async () =>
     'n2',
     `ip link set br9 name br0; ip link set br0 up; cmp /etc/passwd ${LOCAL_DISK} && rm ${LOCAL_DISK}`,
   );
+  await succeed(lab, 'n2', `mv ${TPM_DIRECTORY} ${TPM_DIRECTORY}.old`);
+
+  await succeed(lab, 'n2', `virsh define <(sed s/${UUID}/${OTHER_UUID}/ ${XML_FILE})`);
+  const undefine = `virsh undefine --keep-nvram --keep-tpm ${OTHER_UUID}`;
+  expectRefusal(await shell(lab, 'n1', 'kemari adopt vm1 --yes'), new RegExp(`check n2: .*${undefine},`));
+  await succeed(lab, 'n2', undefine);
 
   expectRefusal(await shell(lab, 'n1', 'kemari adopt vm1'), 'confirm with --yes');
   expectRefusal(await shell(lab, 'n1', 'kemari adopt vm1 --yes --rsh false'), 'failed to check n2');
@@ -116,6 +143,24 @@ test('adopt checks the other node before it changes anything', SLOW, async () =>
   for (const node of lab.nodes) expect(await succeed(lab, node, 'ls -A /etc/kemari')).toBe('');
   await expectUnderLibvirt('n1');
 });
+
+test(
+  'adopt asks about a disk that it cannot identify, and changes nothing without a confirmation',
+  SLOW,
+  async () => {
+    const xml = domainXml({ number: 2, disk: { source: 10809 } }).replace("type='kvm'", "type='qemu'");
+    await lab.node('n1').run(['sh', '-c', 'cat >/srv/vm2.xml && virsh define /srv/vm2.xml'], { input: xml });
+    expectRefusal(await shell(lab, 'n1', 'kemari adopt vm2 --yes'), 'add --disk-mode vda:shared');
+    const { exit_code, stdout } = await shell(
+      lab,
+      'n1',
+      String.raw`printf 'shared\nn\n' | script -qec 'kemari adopt vm2' /dev/null`,
+    );
+    expect(stdout).toMatch(/one shared disk[^]*disk_mode=vda:shared[^]*Continue\?[^]*was not confirmed/);
+    expect(exit_code).toBe(1);
+    expect(await succeed(lab, 'n1', 'virsh -q undefine vm2 >&2 && ls -A /etc/kemari')).toBe('');
+  },
+);
 
 test('adopt continues after an interruption at each step', SLOW, async () => {
   const steps = (await interruptAtEachStep('n1', 'kemari adopt vm1 --yes')).join('\n');
@@ -141,6 +186,43 @@ test(
     await checkDisk('before-release');
   },
 );
+
+test('release checks the networks, pools and secrets before it moves the guest', SLOW, async () => {
+  const refused = await shell(lab, 'n2', 'kemari release vm1 --yes');
+  expectRefusal(refused, /the active network lan.*virsh net-start lan/);
+  expectRefusal(refused, /the volume vm1.img of the pool images.*virsh pool-refresh images/);
+  await succeed(lab, 'n2', `${DEFINE_NETWORK} && virsh net-start lan && virsh pool-refresh images`);
+
+  const secret = (reference: string) =>
+    `<encryption format='luks'><secret type='passphrase' ${reference}/></encryption>`;
+  const spare = (dev: string, reference: string) =>
+    `<disk type='file'><source file='/srv/${dev}'/><target dev='${dev}'/><readonly/>${secret(reference)}</disk>`;
+  const devices = [
+    spare('vdb', `uuid='${OTHER_UUID}'`),
+    spare('vdc', "usage='/srv/vdc'"),
+    "<interface type='bridge'><source bridge='br9'/><filterref filter='site'/></interface>",
+  ];
+  await succeed(lab, 'n2', `sed "s#</devices>#${devices.join('')}&#" ${XML_FILE} >/srv/more.xml`);
+  const release = 'kemari release vm1 --definition /srv/more.xml';
+  expectRefusal(
+    await shell(lab, 'n2', `${release} --yes`),
+    new RegExp(`bridge br9[^]*filter site[^]*secret ${OTHER_UUID}[^]*secret /srv/vdc`),
+  );
+  const usage = "<usage type='volume'><volume>/srv/vdc</volume></usage>";
+  await succeed(
+    lab,
+    'n2',
+    `virsh secret-define <(echo "<secret><uuid>${OTHER_UUID}</uuid>${usage}</secret>")`,
+  );
+  await succeed(
+    lab,
+    'n2',
+    `virsh nwfilter-define <(echo "<filter name='site'/>") && ip link add br9 type bridge`,
+  );
+  await succeed(lab, 'n2', `${release} --dry-run`);
+  expect(await succeed(lab, 'n2', 'pcs constraint --full')).not.toContain('cli-ban');
+  expect(await guest.protected()).toBe('n1');
+});
 
 test('release continues after an interruption at each step, on the other node', SLOW, async () => {
   const steps = (await interruptAtEachStep('n2', 'kemari release vm1 --yes')).join('\n');
@@ -180,7 +262,10 @@ test('adopt replaces a VirtualDomain resource, despite an interruption at each s
   await lab.node('n1').run(['tee', XML_FILE], { input: xmlOf(SHARED_DISK) });
   await succeed(lab, 'n1', 'pcs resource restart web');
   await checkDisk('under-virtual-domain');
-  const steps = (await interruptAtEachStep('n1', 'kemari adopt web --yes --force')).join('\n');
+  // The failed adoption has left the XML of the guest without ACPI.
+  expectRefusal(await shell(lab, 'n1', 'kemari adopt web --yes'), 'web.xml exists with other contents');
+  for (const node of lab.nodes) await succeed(lab, node, 'rm /etc/kemari/web.xml');
+  const steps = (await interruptAtEachStep('n1', 'kemari adopt web --yes')).join('\n');
   expect(steps).toMatch(
     /unmanage[^]*define[^]*shutdown[^]*delete[^]*--wait[^]*undefine[^]*create web ocf:kemari:vm promotable/,
   );
@@ -211,4 +296,19 @@ test('libvirt runs the guest again if Kemari cannot boot it', SLOW, async () => 
   expectRefusal(failed, /Kemari failed to boot the guest.*libvirt has vm1 again/);
   await expectUnderLibvirt('n1');
   await checkDisk('after-failed-boot');
+});
+
+test('libvirt runs the guest again if the other node fails during the shutdown', SLOW, async () => {
+  await lab.node('n1').run(['tee', '/srv/rsh'], { input: HOLDING_SHELL });
+  const adoption = shell(lab, 'n1', "kemari adopt vm1 --yes --rsh 'sh /srv/rsh'");
+  await waitFor(
+    'the survey after the shutdown',
+    async () => (await lab.exec('n1', ['test', '-e', '/srv/held'])).exit_code === 0,
+    { timeout_ms: 120_000 },
+  );
+  await lab.power.crash('n2');
+  await lab.node('n1').run(['touch', '/srv/go']);
+  expectRefusal(await adoption, /failed to check n2.*libvirt has vm1 again/s);
+  expect(await succeed(lab, 'n1', 'cibadmin --query --scope resources')).not.toContain('kemari');
+  await checkDisk('after-failed-peer');
 });

@@ -5,8 +5,9 @@ import type { Lab } from '../../lab/lab.js';
 import { createBootEntry } from '../libvirt/inventory.js';
 import { readBootId, ssh, waitForBoot } from '../libvirt/ssh.js';
 import { DISK, NVRAM, virtInstallCommand } from '../libvirt/virt-install.js';
+import { expectRefusal } from '../operations/disk-commands.js';
 import type { ProtectedGuest } from '../protected-guest.js';
-import { owners, startHosts, succeed, useConsecutiveSteps } from './hosts.js';
+import { owners, shell, startHosts, succeed, useConsecutiveSteps } from './hosts.js';
 
 const LOCAL_DISK = '/var/lib/libvirt/images/vm1.qcow2';
 const SLOW = { timeout: 1_200_000 };
@@ -74,6 +75,7 @@ describe.each([
     expect(outdated).toEqual(paths.map((path) => ({ node: first, path })));
     await succeed(lab, first, `test -s ${disk}`);
     expect(await owners(lab)).toEqual([second]);
+    expectRefusal(await shell(lab, second, 'kemari adopt vm1 --dry-run'), `${NVRAM} has data on ${first}`);
     await checkAndMark();
   });
 });
