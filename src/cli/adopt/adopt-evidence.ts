@@ -58,11 +58,9 @@ export async function observe(session: Session, request: AdoptRequest): Promise<
   const imported = await resolveForImport(document, choices, hostProbes());
   const { vm } = imported;
   if (!vm) refuse({ reasons: importProblems(imported, name) });
-  const [xml, text, bases] = [
-    document.toString(),
-    formatSaved(saved),
-    imported.chains.flatMap((one) => one.bases),
-  ];
+  const [xml, bases] = [document.toString(), imported.chains.flatMap((one) => one.bases)];
+  const imports = [...new Set([...saved.origin.imports, digestOf(xml)])];
+  const text = formatSaved({ ...saved, origin: { ...saved.origin, imports } });
   const { addresses } = await addressesOf(valuesOf(resource, {}));
   const free = freeSyncPort(cib, resource, []) ?? FIRST_SYNC_PORT;
   const endpoints = [...addresses].map(([node, { address, port }]) => ({
@@ -94,7 +92,7 @@ export async function observe(session: Session, request: AdoptRequest): Promise<
   const evidence: AdoptEvidence = {
     ...{ resource, vm, had_tpm, bases, import_options, chosen, named, cluster_problems, own },
     others: all.filter((report) => report !== own),
-    saved: { text, digest: digestOf(text) },
+    saved: { text, digest: digestOf(text), imports },
     config_digest: digestOf(xml),
     exclusive_mounts: exclusiveMounts(cib),
     has_virtual_domain: former !== undefined,
@@ -130,7 +128,7 @@ async function readDefinition(
   const uuid = find(parseDomain(xml, name).root, 'uuid')?.text ?? '';
   const autostarts = (await readDomainState({ name: domain, uuid }))?.autostarts ?? false;
   const virtual_domain = former ? describeVirtualDomain(cib, former) : (saved?.origin.virtual_domain ?? null);
-  return { xml, origin: { node: me, autostarts, virtual_domain } };
+  return { xml, origin: { node: me, autostarts, virtual_domain, imports: saved?.origin.imports ?? [] } };
 }
 
 function importProblems({ refusals, missingBridges }: ImportReport, name: string): string[] {

@@ -9,7 +9,7 @@ import { witnessKeyPath } from '../../witness/key.js';
 import { defaultPath } from '../import-steps.js';
 import { planDisks, type DiskEvidence, type DiskMode } from './plan-disks.js';
 import { SHUT_OFF, type AdoptReport } from './report.js';
-import { savedPath } from './saved-definition.js';
+import { savedPath, type Origin } from './saved-definition.js';
 import { commandLine, runOn, type Refusal, type Step } from './step.js';
 import { referenceTo, VIRSH } from './virsh.js';
 
@@ -20,7 +20,7 @@ export interface AdoptEvidence extends Omit<DiskEvidence, 'disks'> {
   readonly had_tpm: boolean;
   /** The base images of the disks. */
   readonly bases: readonly string[];
-  readonly saved: { readonly text: string; readonly digest: string };
+  readonly saved: { readonly text: string; readonly digest: string } & Pick<Origin, 'imports'>;
   /** The digest of the imported domain XML. */
   readonly config_digest: string;
   /** The options of `kemari import`, as words. */
@@ -152,8 +152,8 @@ function planFiles(evidence: AdoptEvidence): Refusal & { readonly steps: readonl
   if (here[savedFile] !== saved.digest)
     steps.push({ node: own.node, kind: 'save', path: savedFile, text: saved.text });
   if (here[config] !== config_digest || secrets.some((path) => !(path in here))) {
-    // An identical file may be replaced, so that import can add a missing secret.
-    const options = here[config] === config_digest && !force ? ['--force'] : [];
+    // The loop below refuses a file that this adoption must not replace.
+    const options = config in here && !force ? ['--force'] : [];
     const words = ['kemari', 'import', '-', config, ...import_options, ...options];
     const command = `${commandLine('tail', '-n', '+2', savedFile)} | ${commandLine(...words)}`;
     steps.push({ node: own.node, kind: 'run', command });
@@ -170,7 +170,7 @@ function planFiles(evidence: AdoptEvidence): Refusal & { readonly steps: readonl
       const [ours, theirs] = [wanted[path], host.files[path]];
       const willExist = ours !== undefined || path === syncKeyPath || secrets.includes(path);
       const differs = ours !== undefined && theirs !== undefined && ours !== theirs;
-      if (differs && path !== savedFile && !(path === config && force))
+      if (differs && path !== savedFile && !(path === config && (force || saved.imports.includes(theirs))))
         reasons.push(
           path === config
             ? `${node}: ${path} exists with other contents: move it away, or replace it with --force`

@@ -16,6 +16,11 @@ const origin = v.object({
       constraints: v.array(v.object({ old: v.string(), replacement: v.nullable(v.string()) })),
     }),
   ),
+  /**
+   * The digests of each domain XML that this adoption has imported. A repeated command may replace such a file. It must,
+   * because libvirt's dump of a transient domain changes when adopt defines that domain.
+   */
+  imports: v.optional(v.array(v.string()), []),
 });
 export type Origin = v.InferOutput<typeof origin>;
 

@@ -44,7 +44,11 @@ const disks = (here: DiskReport, there: DiskReport) => ({
 function plan(changes: Partial<AdoptEvidence>) {
   return planAdoption({
     ...{ resource: 'vm1', vm: VM, had_tpm: false, bases: [], import_options: [], config_digest: 'config' },
-    ...{ saved: { text: '', digest: 'saved' }, has_virtual_domain: false, had_virtual_domain: false },
+    ...{
+      saved: { text: '', digest: 'saved', imports: [] },
+      has_virtual_domain: false,
+      had_virtual_domain: false,
+    },
     ...{ cluster_problems: [], exclusive_mounts: [], named: [], chosen: () => 'auto' },
     ...own({}),
     ...other({}),
@@ -167,6 +171,15 @@ test.each<[string, Partial<AdoptEvidence>]>([
 test('--force replaces the domain XML', () => {
   const changes = { ...other({ files: { ...PREPARED, [CONFIG]: 'edited' } }), import_options: ['--force'] };
   expect(accepted(changes).files).toEqual([{ node: 'n2', kind: 'copy', path: CONFIG, replaces: true }]);
+});
+
+test('a repeated command replaces the domain XML of its earlier run', () => {
+  const files = { ...PREPARED, [CONFIG]: 'earlier' };
+  const saved = { text: '', digest: 'saved', imports: ['earlier', 'config'] };
+  expect(linesOf(accepted({ ...own({ files }), ...other({ files }), saved }).files)).toEqual([
+    `n1: tail -n +2 ${SAVED} | kemari import - ${CONFIG} --force`,
+    `n2: # receive a copy of ${CONFIG}`,
+  ]);
 });
 
 test.each(['101', '-x'])('virsh gets the UUID of the domain %s', (name) => {

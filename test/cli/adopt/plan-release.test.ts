@@ -5,7 +5,7 @@ import type { CopiesReport, ReleaseReport } from '../../../src/cli/adopt/report.
 import { parseXml } from '../../../src/common/xml.js';
 import { DISK, domain, linesOf, state, VM, XML } from './reports.js';
 
-const ORIGIN = { node: 'n1', autostarts: false, virtual_domain: null };
+const ORIGIN = { node: 'n1', autostarts: false, virtual_domain: null, imports: [] };
 const STOPPED = {
   id: 'vm1',
   clone: 'vm1-clone',

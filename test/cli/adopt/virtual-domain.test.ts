@@ -72,7 +72,10 @@ test('only a file system that is not cloned is exclusive', () => {
 });
 
 test('the saved definition is valid XML, and keeps the resource', () => {
-  const saved = { xml: XML, origin: { node: 'n---1', autostarts: true, virtual_domain: describe('') } };
+  const saved = {
+    xml: XML,
+    origin: { node: 'n---1', autostarts: true, virtual_domain: describe(''), imports: ['a'] },
+  };
   expect(saved.origin.virtual_domain?.command).toContain("VirtualDomain 'config=/srv/a--b c.xml'");
   expect(parseXml(formatSaved(saved)).name).toBe('domain');
   expect(formatSaved(saved).split('--')).toHaveLength(3);
