@@ -176,6 +176,7 @@ test(
   'release refuses a node without the newest state, and a definition with another disk',
   SLOW,
   async () => {
+    await succeed(lab, 'n1', 'virsh vol-create-as images old.img 1M');
     await succeed(lab, 'n1', `sed s/vm1.img/old.img/ ${XML_FILE} >/srv/old.xml`);
     const stale = await shell(lab, 'n1', 'kemari release vm1 --yes --definition /srv/old.xml');
     expectRefusal(stale, 'does not have the disk vda that Kemari uses');
