@@ -2,7 +2,6 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { median } from 'simple-statistics';
 import type { Reporter } from '../../demo/reporter.js';
 import type { Arguments } from '../arguments.js';
 import { Fixture, type FixtureOptions } from '../fixture.js';
@@ -94,16 +93,15 @@ async function runOnce(
   return round;
 }
 
-/** Returns the median reply time of the protected guest without a load. */
-async function quietReply_ms({ testbed, pair }: Fixture, protocol: Protocol): Promise<number> {
-  const medians = await under(testbed, COLUMNS['protected, 1 Gbit/s'], () =>
+/** Returns the median reply time of the protected guest without a load, for each round. */
+function quietReplies_ms({ testbed, pair }: Fixture, protocol: Protocol): Promise<number[]> {
+  return under(testbed, COLUMNS['protected, 1 Gbit/s'], () =>
     repeated(3, async () => {
       const stop = await watchReplies(testbed, pair.address, protocol);
       await sleep(QUIET_MS);
       return (await stop()).reply_ms ?? NaN;
     }),
   );
-  return median(medians);
 }
 
 async function measureLineup<Load>(
@@ -124,9 +122,9 @@ async function measureLineup<Load>(
   runner.results.accel = (await fixture.pair.primary.status()).accel;
   const quiet_ms = await step('measure the quiet reply time', async () => {
     if (protocol === 'postgres') await admitClient(testbed, fixture.pair.address);
-    return quietReply_ms(fixture, protocol);
+    return runner.results.record(`quiet reply, ${protocol}`, 'ms', await quietReplies_ms(fixture, protocol))
+      .median;
   });
-  if (quiet_ms !== undefined) runner.results.record(`quiet reply, ${protocol}`, 'ms', [quiet_ms]);
   for (const [{ name, load, columns }, data] of parts.flatMap((part) =>
     kinds.map((kind) => [part, kind] as const),
   )) {

@@ -6,7 +6,7 @@
  * sum      returns the checksum of the load's result: the buffer pool, or the file "out" as the disk holds it
  *
  * On the host, the same program writes the test data, and prints the checksum that a load must produce.
- * usage: service [generate random|text MIB | expect LOAD FILE FROM BYTES]
+ * usage: service generate random|text MIB | expect LOAD FILE FROM BYTES
  */
 #define _GNU_SOURCE
 #include <fcntl.h>
@@ -207,13 +207,14 @@ static void serve(void)
 
 int main(int argc, char **argv)
 {
-	if (argc == 1)
+	/* The guest's init uses this path. On the host, the service must not mount a disk. */
+	if (argc == 1 && is(argv[0], "/service"))
 		serve();
 	else if (argc == 4 && is(argv[1], "generate"))
 		generate(argv[2], atol(argv[3]) * MIB);
 	else if (argc == 6 && is(argv[1], "expect"))
 		printf("%016lx\n", expected_checksum(parse_request(argv + 1)));
 	else
-		give_up("usage: service [generate random|text MIB | expect LOAD FILE FROM BYTES]");
+		give_up("usage: service generate random|text MIB | expect LOAD FILE FROM BYTES");
 	return 0;
 }
