@@ -14,8 +14,8 @@ const SAMPLE_WEIGHT: f64 = 0.25;
 /// The limit allows at least this many new pages. A late ack for fewer pages has another cause than their number.
 const NEW_PAGES_MIN: f64 = 128.0;
 
-/// The time from the end of a pause to the ack.
-#[derive(Debug, Clone, Copy)]
+/// The time from the end of a pause to the ack. The backlog, the write pace and the reported slowdown share this measurement.
+#[derive(Debug, Default, Clone, Copy)]
 pub struct Transfer {
     /// The pages that were not in the delta cache.
     pub new_pages: u32,
@@ -25,6 +25,8 @@ pub struct Transfer {
     pub fixed: Duration,
     /// The part of both times in which the primary encoded and wrote the pages.
     pub encoding: Duration,
+    /// The part of `fixed` for the disk writes, if the epoch has any.
+    pub disk: Option<Duration>,
 }
 
 /// Moving averages of the recent epochs.
@@ -84,6 +86,7 @@ mod tests {
                     new,
                     fixed,
                     encoding,
+                    disk: None,
                 },
             );
             whole = new + fixed;
@@ -114,6 +117,7 @@ mod tests {
                     new: 500 * MS,
                     fixed: MS,
                     encoding: MS,
+                    disk: None,
                 },
             );
             assert_eq!(backlog.run_time_limit(5 * MS, 0.001), None);

@@ -28,6 +28,12 @@ const BOTTLENECK_BELOW: f64 = 0.4;
 
 /// A smaller lost share is not reported.
 const REPORTED_MIN: f64 = 0.2;
+const CAUSES: [SlowdownCause; 4] = [
+    SlowdownCause::Pauses,
+    SlowdownCause::Disks,
+    SlowdownCause::Encoding,
+    SlowdownCause::Link,
+];
 
 /// Moving averages of the cost of a checkpoint, in seconds.
 #[derive(Debug, Default)]
@@ -36,14 +42,11 @@ pub(super) struct Overhead {
     last_pause: Duration,
     lag_s: f64,
     faults_s: f64,
-    /// The fraction of recent time in which the guest did no useful work.
-    lost_share: f64,
+    /// The fractions of recent time in which the guest did no useful work, in the order of [`CAUSES`].
+    lost_shares: [f64; 4],
     is_bottleneck: bool,
-    /// From one checkpoint to the next.
-    cycle_s: f64,
-    /// From the end of a pause to the ack.
-    transfer_s: f64,
-    encoding_s: f64,
+    /// The last acknowledged checkpoint.
+    transfer: Transfer,
 }
 
 impl Overhead {
@@ -75,27 +78,43 @@ impl Overhead {
             return;
         }
         let useful_s = (ran.as_secs_f64() - self.recovery_s()).max(0.0);
-        let lost = (1.0 - useful_s / cycle.as_secs_f64()).max(0.0);
+        let lost_s = self.divide(cycle.as_secs_f64(), useful_s);
         // One long cycle, such as an outage of the link, must not decide the result.
         let weight = (cycle.as_secs_f64() / WINDOW_S).min(SAMPLE_WEIGHT);
-        update_average(&mut self.lost_share, lost, weight);
-        update_average(&mut self.cycle_s, cycle.as_secs_f64(), SAMPLE_WEIGHT);
+        for (share, lost_s) in self.lost_shares.iter_mut().zip(lost_s) {
+            update_average(share, lost_s / cycle.as_secs_f64(), weight);
+        }
         let threshold = if self.is_bottleneck {
             BOTTLENECK_BELOW
         } else {
             BOTTLENECK_ABOVE
         };
-        self.is_bottleneck = self.lost_share > threshold;
+        self.is_bottleneck = self.lost_share() > threshold;
+    }
+
+    /// Divides the lost time of a cycle among the [`CAUSES`]. Each cycle is divided when it ends, because the cycles after a
+    /// load say nothing about that load.
+    fn divide(&self, cycle_s: f64, useful_s: f64) -> [f64; 4] {
+        let lost_s = (cycle_s - useful_s).max(0.0);
+        let pauses_s = self.cost_s().min(lost_s);
+        let transfer_s = (self.transfer.new + self.transfer.fixed).as_secs_f64();
+        // The guest waits at the end of a cycle, where the write-back follows the ack.
+        let after_ack_s = (cycle_s - pauses_s - transfer_s).clamp(0.0, lost_s - pauses_s);
+        let disks_s = self.transfer.disk.map_or(0.0, |_| after_ack_s);
+        let rest_s = lost_s - pauses_s - disks_s;
+        if self.transfer.encoding.as_secs_f64() > transfer_s * 0.75 {
+            [pauses_s, disks_s, rest_s, 0.0]
+        } else {
+            [pauses_s, disks_s, 0.0, rest_s]
+        }
+    }
+
+    fn lost_share(&self) -> f64 {
+        self.lost_shares.iter().sum()
     }
 
     pub(super) fn record_transfer(&mut self, transfer: Transfer) {
-        let whole = transfer.new + transfer.fixed;
-        update_average(&mut self.transfer_s, whole.as_secs_f64(), SAMPLE_WEIGHT);
-        update_average(
-            &mut self.encoding_s,
-            transfer.encoding.as_secs_f64(),
-            SAMPLE_WEIGHT,
-        );
+        self.transfer = transfer;
     }
 
     #[expect(
@@ -104,18 +123,10 @@ impl Overhead {
         reason = "from 0 to 100"
     )]
     pub(super) fn slowdown(&self) -> Option<Slowdown> {
-        let cause = if self.cost_s() >= self.lost_share * self.cycle_s / 2.0 {
-            SlowdownCause::Pauses
-        } else if self.transfer_s < (self.cycle_s - self.cost_s()) / 2.0 {
-            // Only the write-back delays a checkpoint beyond the previous ack.
-            SlowdownCause::Disks
-        } else if self.encoding_s > self.transfer_s * 0.75 {
-            SlowdownCause::Encoding
-        } else {
-            SlowdownCause::Link
-        };
-        let percent = (self.lost_share * 100.0).round() as u8;
-        (self.lost_share >= REPORTED_MIN).then_some(Slowdown { cause, percent })
+        let shares = CAUSES.into_iter().zip(self.lost_shares);
+        let (cause, _) = shares.max_by(|(_, one), (_, other)| one.total_cmp(other))?;
+        let percent = (self.lost_share() * 100.0).round() as u8;
+        (self.lost_share() >= REPORTED_MIN).then_some(Slowdown { cause, percent })
     }
 
     /// Whether checkpoints have recently consumed most of the guest's time.
@@ -148,32 +159,47 @@ impl Overhead {
 mod tests {
     use super::*;
 
+    use SlowdownCause::{Disks, Encoding, Link, Pauses};
+
+    /// Records `count` cycles. `times` holds the cycle, the pause, the run time, the transfer and the encoding in milliseconds.
+    fn run(overhead: &mut Overhead, count: u32, times: [u64; 5], has_writes: bool) {
+        let [cycle, pause, ran, new, encoding] = times.map(Duration::from_millis);
+        for _ in 0..count {
+            overhead.record_pause(pause);
+            overhead.record_transfer(Transfer {
+                new,
+                encoding,
+                disk: has_writes.then_some(Duration::ZERO),
+                ..Transfer::default()
+            });
+            overhead.record_cycle(cycle, ran);
+        }
+    }
+
     #[test]
     fn the_slowdown_names_the_largest_loss() {
-        use SlowdownCause::{Disks, Encoding, Link, Pauses};
-        for (times, expected) in [
-            ([1, 19, 5, 1], None),
-            ([8, 12, 5, 1], Some((Pauses, 40))),
-            ([1, 4, 19, 2], Some((Link, 80))),
-            ([1, 4, 19, 18], Some((Encoding, 80))),
-            ([1, 10, 2, 1], Some((Disks, 50))),
+        for (times, has_writes, expected) in [
+            ([20, 1, 19, 5, 1], true, None),
+            ([20, 8, 12, 5, 1], true, Some((Pauses, 40))),
+            ([20, 1, 4, 19, 2], true, Some((Link, 80))),
+            ([20, 1, 4, 19, 18], true, Some((Encoding, 80))),
+            ([20, 1, 10, 2, 1], true, Some((Disks, 50))),
+            ([20, 1, 10, 2, 1], false, Some((Link, 50))),
         ] {
-            let [pause, ran, new, encoding] = times.map(Duration::from_millis);
             let mut overhead = Overhead::default();
-            for _ in 0..1000 {
-                overhead.record_pause(pause);
-                overhead.record_cycle(Duration::from_millis(20), ran);
-                overhead.record_transfer(Transfer {
-                    new_pages: 0,
-                    new,
-                    fixed: Duration::ZERO,
-                    encoding,
-                });
-            }
+            run(&mut overhead, 1000, times, has_writes);
             assert_eq!(
                 overhead.slowdown().map(|it| (it.cause, it.percent)),
                 expected
             );
         }
+    }
+
+    #[test]
+    fn the_cause_outlasts_the_load() {
+        let mut overhead = Overhead::default();
+        run(&mut overhead, 200, [40, 2, 10, 38, 5], false);
+        run(&mut overhead, 10, [100, 1, 99, 1, 0], true);
+        assert_eq!(overhead.slowdown().map(|it| it.cause), Some(Link));
     }
 }

@@ -346,10 +346,10 @@ impl Storage for Disks {
         }
     }
 
-    fn note_durable(&self) {
+    fn note_durable(&self, sending: Duration) {
         let mut state = self.shared.lock();
         if let Some((load, since)) = state.storing.take() {
-            state.pace.record(load, since.elapsed());
+            state.pace.record(load, sending, since.elapsed());
         }
         if state.delayed > 0 {
             self.shared.changed.notify_all();

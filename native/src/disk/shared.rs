@@ -167,7 +167,7 @@ impl State {
         }
     }
 
-    /// Whether a new write should wait for the next epoch, because the disks would need too long for this one.
+    /// Whether a new write should wait for the next epoch, because the link and the disks would need too long for this one.
     pub fn delays_writes(&self) -> bool {
         self.mode == Mode::Held
             && !self.is_drained

@@ -120,8 +120,9 @@ pub trait Storage: DiskReplicas {
     /// Starts the writeback of the sealed epoch, which the secondary has acknowledged.
     fn start_writeback(&self, permit: &Acked);
 
-    /// Records that the last acknowledged epoch is durable on both hosts. The elapsed time limits the following epochs.
-    fn note_durable(&self) {}
+    /// Records that the last acknowledged epoch is durable on both hosts. Its writes took `sending` on the link. That time and
+    /// the time since the ack limit the following epochs.
+    fn note_durable(&self, _sending: Duration) {}
 
     /// Writes back all buffered data and switches to write-through mode, because the guest runs unprotected.
     fn enable_write_through(&self, permit: &Solo);

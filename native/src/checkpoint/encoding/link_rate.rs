@@ -1,8 +1,8 @@
-//! Estimates the link's transfer time per byte from checkpoint sizes and ack times.
+//! Estimates the link's transfer time per byte, from the chunks of an initial sync and from the ack times of checkpoints.
 //!
 //! An ack time includes fixed costs such as link latency and the peer's wake-up. The cost per byte is therefore the slope of
-//! a linear regression of time on size. While sizes barely vary, the estimate stays near its prior, such as the rate
-//! measured during the initial sync.
+//! a linear regression of time on size. While sizes barely vary, the estimate stays near its prior. An initial sync
+//! saturates the link, so it measures that prior directly.
 
 /// Weight of the newest epoch.
 const SAMPLE_WEIGHT: f64 = 1.0 / 64.0;
@@ -19,6 +19,7 @@ const WARMUP_EPOCHS: u32 = 16;
 #[derive(Debug, Clone, Copy)]
 pub struct LinkRate {
     prior: f64,
+    sync: DrainRate,
     epochs: u32,
     bytes: f64,
     ns: f64,
@@ -31,12 +32,27 @@ impl LinkRate {
     pub fn with_prior(ns_per_byte: f64) -> Self {
         Self {
             prior: ns_per_byte,
+            sync: DrainRate::default(),
             epochs: 0,
             bytes: 0.0,
             ns: 0.0,
             variance: 0.0,
             covariance: 0.0,
         }
+    }
+
+    /// Records that the socket accepted `bytes` of an initial sync in `ns`. Restarts the regression.
+    pub fn drained(&mut self, bytes: u64, ns: u64) {
+        self.sync.drained(bytes, ns);
+        *self = Self {
+            sync: self.sync,
+            ..Self::with_prior(self.sync_ns_per_byte().unwrap_or(self.prior))
+        };
+    }
+
+    /// The rate of the initial sync on this link, if one has measured it.
+    pub fn sync_ns_per_byte(&self) -> Option<f64> {
+        self.sync.ns_per_byte()
     }
 
     /// Records that a checkpoint of `bytes` was acknowledged `ns` after it was sent.
@@ -144,17 +160,18 @@ mod tests {
     }
 
     #[test]
-    fn drain_rate_tracks_recent_chunks() {
-        let mut drain = DrainRate::default();
-        assert_eq!(drain.ns_per_byte(), None);
+    fn the_recent_chunks_of_a_sync_replace_the_estimate() {
+        let mut link = LinkRate::with_prior(5.0);
+        link.acked(1000, 5000);
+        assert_eq!(link.sync_ns_per_byte(), None);
         for _ in 0..4 {
-            drain.drained(1 << 20, 200_000);
+            link.drained(1 << 20, 200_000);
         }
-        assert!(drain.ns_per_byte() < Some(0.2));
+        assert!(link.ns_per_byte() < 0.2);
         for _ in 0..40 {
-            drain.drained(1 << 20, 80_000_000);
+            link.drained(1 << 20, 80_000_000);
         }
-        assert!(drain.ns_per_byte() > Some(75.0));
+        assert!(link.ns_per_byte() > 75.0);
     }
 
     #[test]

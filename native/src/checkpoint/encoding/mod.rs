@@ -1,8 +1,7 @@
 //! Selects a compression codec from measured costs. The caller supplies all timings.
 //!
-//! The cost of a byte is its compression time plus the transfer time of the result. The transfer time comes from [`LinkRate`]
-//! or, during an initial sync, from [`DrainRate`]. Each codec is probed periodically, off the critical path, on a sample of an
-//! acknowledged epoch.
+//! The cost of a byte is its compression time plus the transfer time of the result. The transfer time comes from [`LinkRate`].
+//! Each codec is probed periodically, off the critical path, on a sample of an acknowledged epoch.
 
 mod average;
 mod link_rate;

@@ -182,7 +182,7 @@ fn a_flush_joins_an_epoch_only_after_a_write_or_an_interval() {
         let writes = disks.seal(epoch);
         disks.start_writeback(&acked(epoch));
         wait_for(&disks);
-        disks.note_durable();
+        disks.note_durable(Duration::ZERO);
         writes.load().flushes
     };
     write();

@@ -1,8 +1,9 @@
-//! Limits an epoch to the work that the disks can store in a few milliseconds. Performs no I/O.
+//! Limits an epoch to the work that the link and the disks complete in a few milliseconds. Performs no I/O.
 //!
 //! All packets wait for the writeback of their epoch, and so does the next checkpoint. A guest whose writes and flushes
-//! complete at once could queue seconds of work for a slow disk. The limits delay the writer instead. They follow the measured
-//! time from an ack until both hosts have stored the epoch.
+//! complete at once could queue seconds of work for a slow link or disk. The limits delay the writer instead. They follow the
+//! measured time from an ack until both hosts have stored the epoch. The limit for data also counts the data's time on the
+//! link. It omits the round trip and the pages, because less data would not shorten them.
 //!
 //! A delayed request completes during the next pause, because QEMU drains its I/O there. The engine prefers to delay a flush,
 //! because a delayed write would add a flush to the epoch. The pause waits for a slow disk while that disk works on a request.
@@ -35,21 +36,41 @@ impl Load {
 struct Window {
     limit: u64,
     bounds: RangeInclusive<u64>,
-    /// How long the writeback of `limit` should take.
+    /// How long this work of one epoch should take.
     budget: Duration,
 }
 
 impl Window {
-    fn record(&mut self, amount: u64, took: Duration) {
-        if amount == 0 {
-            return;
-        }
+    /// The amount that would have taken the budget.
+    fn fitting(&self, amount: u64, took: Duration) -> u64 {
         let fits = u128::from(amount) * self.budget.as_micros() / took.as_micros().max(1);
-        // The request that waits at the limit joins the epoch when QEMU drains its I/O.
-        let fits = u64::try_from(fits).unwrap_or(u64::MAX).saturating_sub(1);
+        u64::try_from(fits).unwrap_or(u64::MAX)
+    }
+
+    /// Records work that the guest submits one request at a time.
+    fn record_serial(&mut self, amount: u64, took: Duration) {
+        if amount > 0 {
+            // The request that waits at the limit joins the epoch when QEMU drains its I/O.
+            self.adopt(self.fitting(amount, took).saturating_sub(1), took);
+        }
+    }
+
+    /// Records work that the guest queues. Its whole queue joins the epoch when QEMU drains its I/O, so the limit must leave
+    /// room for that queue.
+    fn record_queued(&mut self, amount: u64, took: Duration) {
+        if amount > 0 {
+            let fits = self.fitting(amount, took);
+            let without_queue = fits.saturating_sub(amount.saturating_sub(self.limit));
+            // The guest has already filled the next epoch to the old limit, so a full correction would oscillate.
+            let damped = without_queue.midpoint(self.limit).min(fits);
+            self.adopt(if amount > self.limit { damped } else { fits }, took);
+        }
+    }
+
+    fn adopt(&mut self, limit: u64, took: Duration) {
         // A small epoch mostly measures fixed costs, so only a slow one lowers the limit.
         let least = if took > self.budget { 0 } else { self.limit };
-        self.limit = (fits.max(least)).clamp(*self.bounds.start(), *self.bounds.end());
+        self.limit = (limit.max(least)).clamp(*self.bounds.start(), *self.bounds.end());
     }
 }
 
@@ -70,8 +91,8 @@ impl Default for Pace {
         };
         Self {
             flushes: window(1, 1..=4096, 10),
-            // Bulk work gets more time, because each epoch also costs a flush.
-            data: window(16 << 20, 1 << 20..=1 << 30, 50),
+            // Bulk work gets more time, because each epoch also costs a flush. The first limit suits a link of 1 Gbit/s.
+            data: window(4 << 20, 1 << 20..=1 << 30, 50),
             cleared: window(1 << 30, 16 << 20..=16 << 30, 50),
         }
     }
@@ -92,11 +113,11 @@ impl Pace {
         }
     }
 
-    /// Records that storing an epoch with `load` took `took`.
-    pub fn record(&mut self, load: Load, took: Duration) {
-        self.flushes.record(load.flushes, took);
-        self.data.record(load.data_bytes, took);
-        self.cleared.record(load.cleared_bytes, took);
+    /// Records an epoch with `load`. Its data took `sending` on the link, and its writeback took `storing`.
+    pub fn record(&mut self, load: Load, sending: Duration, storing: Duration) {
+        self.flushes.record_serial(load.flushes, storing);
+        self.data.record_queued(load.data_bytes, sending + storing);
+        self.cleared.record_queued(load.cleared_bytes, storing);
     }
 }
 
@@ -116,7 +137,7 @@ mod tests {
             let admitted = (0..100_000).find(|count| pace.is_reached(times(*count)));
             let count = admitted.expect("a limit applies") + 1;
             took = each * count;
-            pace.record(times(count), took);
+            pace.record(times(count), Duration::ZERO, took);
         }
         took
     }
@@ -142,6 +163,48 @@ mod tests {
     }
 
     #[test]
+    fn data_follows_the_budget_with_the_link_and_the_queue_of_the_guest() {
+        const REQUEST_BYTES: u64 = 64 << 10;
+        // 1 Gbit/s and 10 Gbit/s, with disks of 500 MB/s.
+        for (link_ns_per_byte, queue) in [(8, 1), (8, 48), (1, 1), (1, 128)] {
+            let mut pace = Pace::default();
+            // The guest fills an epoch before the engine has measured the previous one.
+            let mut admitted = pace.limit().data_bytes;
+            for epoch in 0..40 {
+                let data_bytes = admitted.next_multiple_of(REQUEST_BYTES) + queue * REQUEST_BYTES;
+                let sending = Duration::from_nanos(data_bytes * link_ns_per_byte);
+                let storing = Duration::from_nanos(data_bytes * 2);
+                admitted = pace.limit().data_bytes;
+                let load = Load {
+                    data_bytes,
+                    ..Load::default()
+                };
+                pace.record(load, sending, storing);
+                let took = sending + storing;
+                assert!(
+                    epoch < 16 || (47..=52).contains(&took.as_millis()),
+                    "epoch {epoch} took {took:?} with {link_ns_per_byte} ns per byte and {queue} requests"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn the_link_does_not_limit_flushes_or_discards() {
+        let [near, far] = [0, 500].map(|sending_ms| {
+            let mut pace = Pace::default();
+            let sending = Duration::from_millis(sending_ms);
+            pace.record(pace.limit(), sending, Duration::from_millis(1));
+            pace.limit()
+        });
+        assert_eq!(
+            (near.flushes, near.cleared_bytes),
+            (far.flushes, far.cleared_bytes)
+        );
+        assert!(far.data_bytes < near.data_bytes);
+    }
+
+    #[test]
     fn every_epoch_admits_work_however_slow_the_disk_is() {
         let mut pace = Pace::default();
         let load = Load {
@@ -149,7 +212,7 @@ mod tests {
             data_bytes: 1,
             cleared_bytes: 1,
         };
-        pace.record(load, Duration::from_secs(60));
+        pace.record(load, Duration::from_secs(60), Duration::from_secs(60));
         assert!(!pace.is_reached(Load { flushes: 0, ..load }));
     }
 }

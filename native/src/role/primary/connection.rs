@@ -259,6 +259,9 @@ impl<P: Ports> Primary<P> {
             self.guest.policy.released();
         }
         if let Some(is_final) = progress.completed {
+            self.guest
+                .disks()
+                .note_durable(self.capture.disk_transfer());
             // A replica that is still being built does not have this checkpoint.
             (self.guest.lifecycle).complete_checkpoint(is_final && self.initial_sync.is_none());
         }

@@ -129,6 +129,7 @@ impl<P: Ports> Checkpoints<'_, P> {
             sending_from: Some(sending_from),
             new_pages,
             bytes,
+            disk_bytes: 0,
             time,
             writing,
         };

@@ -14,11 +14,15 @@ use crate::role::primary::output_commit::InFlight;
 use crate::role::primary::{Engine, Ports};
 use crate::support::fault::{Fault, is_injected};
 
-/// The encoding of the pages of one checkpoint.
+/// The encoding of one checkpoint.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Encoded {
     pub new_pages: NewPages,
+    /// The size of the pages on the link.
     pub bytes: u64,
+    /// The size of the disk writes on the link.
+    pub disk_bytes: u64,
+    /// The time for the pages.
     pub time: Duration,
     /// The part of `time` that encrypted the bytes and wrote them to the socket.
     pub writing: Duration,
@@ -37,13 +41,17 @@ impl Encoded {
         } = self.new_pages;
         let other_bytes = bytes.saturating_sub(self.bytes) as f64;
         let whole = sending + self.time.saturating_sub(self.writing);
-        let new = (whole.saturating_sub(round_trip))
-            .mul_f64(cost as f64 / (total_cost as f64 + other_bytes).max(1.0));
+        let time_for = |cost: f64| {
+            (whole.saturating_sub(round_trip))
+                .mul_f64(cost / (total_cost as f64 + other_bytes).max(1.0))
+        };
+        let new = time_for(cost as f64);
         Transfer {
             new_pages: u32::try_from(count).unwrap_or(u32::MAX),
             new,
             fixed: whole.saturating_sub(new),
             encoding: self.time,
+            disk: (self.disk_bytes > 0).then(|| time_for(self.disk_bytes as f64)),
         }
     }
 }
@@ -52,13 +60,15 @@ impl Encoded {
 #[derive(Debug)]
 pub struct EncodingCosts {
     pub chooser: EncodingSelector,
-    link: LinkRate,
+    pub link: LinkRate,
     /// Local cost per byte written, for copying and encryption. The peer pays a similar cost.
     writing: DrainRate,
     /// The number of consecutive acks that took at least [`SLOW_ACK`].
     pub slow_acks: u32,
     /// The last checkpoint.
     pub encoded: Encoded,
+    /// The time on the link for the disk writes of the last acknowledged checkpoint.
+    pub disk_transfer: Duration,
 }
 
 impl EncodingCosts {
@@ -69,6 +79,7 @@ impl EncodingCosts {
             writing: DrainRate::default(),
             slow_acks: 0,
             encoded: Encoded::default(),
+            disk_transfer: Duration::ZERO,
         }
     }
 
@@ -97,11 +108,6 @@ impl EncodingCosts {
         let writing = self.writing.ns_per_byte().unwrap_or(0.0);
         self.link.ns_per_byte().max(writing)
     }
-
-    /// Restarts the link estimate, after a reconnection or with the rate measured by an initial sync.
-    pub fn reset_link_rate(&mut self, ns_per_byte: Option<f64>) {
-        self.link = LinkRate::with_prior(ns_per_byte.unwrap_or(self.link.ns_per_byte()));
-    }
 }
 
 impl<P: Ports> Checkpoints<'_, P> {
@@ -120,14 +126,18 @@ impl<P: Ports> Checkpoints<'_, P> {
         // A checkpoint that exceeded the staging area counts too. Otherwise nothing would make the next one smaller.
         let encoded = self.capture.costs.encoded;
         let burst = in_flight.whole_burst();
-        if let Some((bytes, from)) = burst.or(encoded.sending_from.map(|at| (encoded.bytes, at))) {
+        let after_pause = (encoded.sending_from).map(|at| (encoded.bytes + encoded.disk_bytes, at));
+        if let Some((bytes, from)) = burst.or(after_pause) {
             let sending = acked_at.saturating_duration_since(from);
             // A small checkpoint saves the system call.
-            let link = (self.peer.link())
-                .filter(|_| encoded.new_pages.count >= engine.sizes.scattered_pages);
+            let link = self.peer.link().filter(|_| {
+                encoded.new_pages.count >= engine.sizes.scattered_pages || encoded.disk_bytes > 0
+            });
             let round_trip =
                 (link.and_then(Link::tcp_info)).map_or(Duration::ZERO, |info| info.min_rtt);
-            (self.guest.policy).record_transfer(encoded.transfer(bytes, sending, round_trip));
+            let transfer = encoded.transfer(bytes, sending, round_trip);
+            self.capture.costs.disk_transfer = transfer.disk.unwrap_or_default();
+            self.guest.policy.record_transfer(transfer);
         }
         self.guest
             .policy
@@ -168,4 +178,28 @@ pub fn since(began: Instant, ended: Instant) -> u64 {
 
 pub(super) fn nanoseconds(span: Duration) -> u64 {
     u64::try_from(span.as_nanos()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn disk_writes_get_their_share_of_the_transfer_without_the_round_trip() {
+        let ms = Duration::from_millis;
+        let disk_time = |disk_bytes: u64| {
+            let encoded = Encoded {
+                new_pages: NewPages {
+                    count: 0,
+                    cost: 0,
+                    total_cost: 1000,
+                },
+                bytes: 1000,
+                disk_bytes,
+                ..Encoded::default()
+            };
+            encoded.transfer(1000 + disk_bytes, ms(140), ms(100)).disk
+        };
+        assert_eq!([disk_time(0), disk_time(3000)], [None, Some(ms(30))]);
+    }
 }

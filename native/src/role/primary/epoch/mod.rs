@@ -12,6 +12,7 @@ mod send;
 mod spare_memory;
 
 use std::ops::Range;
+use std::time::Duration;
 
 use self::encoding::EncodingCosts;
 pub use self::encoding::since;
@@ -20,7 +21,7 @@ use self::spare_memory::SpareMemory;
 use super::{
     Comparison, Engine, Execution, IdleDetector, Ingress, OutputCommit, Peer, Ports, Scrub,
 };
-use crate::checkpoint::{Compression, EncodingSelector, PageEncoder, Staging};
+use crate::checkpoint::{Compression, EncodingSelector, LinkRate, PageEncoder, Staging};
 use crate::guest::{GuestError, Memory, Vm};
 use crate::role::buffers::CaptureBuffers;
 use crate::role::growth::Growth;
@@ -113,9 +114,14 @@ impl Capture {
         self.costs.chooser.set_compression(compression);
     }
 
-    /// Restarts the link estimate from the rate that an initial sync measured.
-    pub fn set_link_rate(&mut self, ns_per_byte: Option<f64>) {
-        self.costs.reset_link_rate(ns_per_byte);
+    /// The estimate that initial syncs and checkpoints share.
+    pub fn link_rate(&mut self) -> &mut LinkRate {
+        &mut self.costs.link
+    }
+
+    /// The time on the link for the disk writes of the last acknowledged checkpoint.
+    pub fn disk_transfer(&self) -> Duration {
+        self.costs.disk_transfer
     }
 
     pub fn reset_for_new_link(&mut self) {
@@ -123,7 +129,7 @@ impl Capture {
         if !is_injected(Fault::StaleBase) {
             self.encoder.forget();
         }
-        self.costs.reset_link_rate(None);
+        self.costs.link = LinkRate::with_prior(self.costs.link.ns_per_byte());
         self.costs.slow_acks = 0;
     }
 

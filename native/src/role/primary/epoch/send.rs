@@ -122,16 +122,17 @@ impl<P: Ports> Checkpoints<'_, P> {
 
     fn encode_state(&mut self, state: Range<usize>) {
         if let Some(link) = self.peer.sender() {
-            let mut encoder = link.encoder();
-            encoder.device_state(
+            link.encoder().device_state(
                 self.capture.staging.body(),
                 state,
                 self.capture.encoder.cache().device_state(),
             );
             if let Some(in_flight) = self.output.in_flight() {
-                encoder.disk_writes(in_flight.writes());
+                let before = link.outgoing.bytes_encoded();
+                link.encoder().disk_writes(in_flight.writes());
+                self.capture.costs.encoded.disk_bytes = link.outgoing.bytes_encoded() - before;
             }
-            encoder.outputs(self.output.buffer().sealed().iter());
+            link.encoder().outputs(self.output.buffer().sealed().iter());
         }
     }
 

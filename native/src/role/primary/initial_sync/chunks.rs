@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::InitialSync;
-use crate::checkpoint::{Compression, DrainRate, EncodingSelector};
+use crate::checkpoint::{Compression, EncodingSelector, LinkRate};
 use crate::role::primary::epoch::since;
 use crate::role::primary::{Checkpoints, Engine, Ports};
 
@@ -11,7 +11,6 @@ use crate::role::primary::{Checkpoints, Engine, Ports};
 #[derive(Debug)]
 pub struct ChunkCosts {
     chooser: EncodingSelector,
-    drain: DrainRate,
     /// Size and send time of the chunk in flight.
     sent: Option<(u64, Instant)>,
 }
@@ -20,25 +19,17 @@ impl ChunkCosts {
     pub fn new(compression: Compression) -> Self {
         Self {
             chooser: EncodingSelector::new(compression),
-            drain: DrainRate::default(),
             sent: None,
         }
     }
 
     /// Records that the send queue is empty.
-    pub fn drained(&mut self, now: Instant) {
+    pub fn drained(&mut self, link: &mut LinkRate, now: Instant) {
         if let Some((bytes, sent_at)) = self.sent.take() {
-            self.drain.drained(bytes, since(sent_at, now));
-            if let Some(ns_per_byte) = self.drain.ns_per_byte() {
-                self.chooser.link(ns_per_byte);
-            }
+            link.drained(bytes, since(sent_at, now));
+            self.chooser.link(link.ns_per_byte());
             self.chooser.settle();
         }
-    }
-
-    /// Measured transfer time per byte.
-    pub fn ns_per_byte(&self) -> Option<f64> {
-        self.drain.ns_per_byte()
     }
 }
 

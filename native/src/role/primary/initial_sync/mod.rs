@@ -332,7 +332,7 @@ impl InitialSync {
             self.is_tracked = parts.guest.vm.track_more().map_err(Failure::Tracking)?;
             return Ok(None);
         }
-        self.chunks.drained(engine.now());
+        self.chunks.drained(parts.capture.link_rate(), engine.now());
         if !self.send_disk_batch(engine, parts)? {
             return Ok(None);
         }
@@ -356,7 +356,7 @@ impl InitialSync {
                 self.next_send = began + engine.tuning.resync_time(bytes);
                 if parts.peer.is_idle() {
                     // The delay must not count as transfer time.
-                    self.chunks.drained(engine.now());
+                    self.chunks.drained(parts.capture.link_rate(), engine.now());
                 }
             }
             return Ok(None);
@@ -415,8 +415,7 @@ impl InitialSync {
             elapsed = ?engine.now().saturating_duration_since(self.since),
             "initial sync converged"
         );
-        parts.capture.set_link_rate(self.chunks.ns_per_byte());
-        parts.peer.delay.note_rate(self.chunks.ns_per_byte());
+        (parts.peer.delay).note_rate(parts.capture.link_rate().sync_ns_per_byte());
         Ok(Some(stopping_for))
     }
 }

@@ -306,7 +306,6 @@ impl OutputCommit {
                 self.release_epoch(engine, &stored.permit);
                 progress.released = true;
             }
-            disks.note_durable();
             progress.completed = Some(stored.last);
         }
         if let Mode::EnteringSolo(permit) = &self.mode {

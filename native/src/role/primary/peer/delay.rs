@@ -110,7 +110,7 @@ pub struct DelayMeter {
     queued: Option<u64>,
     /// By [`Awaited`].
     usual: [Duration; 2],
-    /// The best rate that the link has shown.
+    /// The best rate that the link has shown. The current estimate would follow a degraded link, and hide the delay.
     ns_per_byte: Option<f64>,
     /// The pages that the secondary applies before it reads on.
     pages: usize,
