@@ -61,6 +61,8 @@ pub struct Sizes {
     pub pre_copy_pages: usize,
     /// The most that a buffer grows between two checks of the node's memory.
     pub growth_step_bytes: usize,
+    /// A checkpoint omits the data of a TCP connection that has more payload than this in it.
+    pub bulk_bytes: usize,
 }
 
 impl Sizes {
@@ -77,6 +79,7 @@ impl Sizes {
         scattered_pages: 32,
         pre_copy_pages: 2048,
         growth_step_bytes: 4 << 20,
+        bulk_bytes: 64 << 10,
     };
 
     /// Returns the sizes for a guest with `pages` pages of RAM.

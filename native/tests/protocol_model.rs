@@ -7,6 +7,8 @@
 mod compare;
 #[path = "protocol_model/mod.rs"]
 mod model;
+#[path = "protocol_model/output.rs"]
+mod output;
 #[path = "common/search.rs"]
 mod search;
 

@@ -10,7 +10,7 @@ use std::collections::{HashMap, VecDeque};
 
 use super::flow::{Coverage, Flow};
 use super::reason::Reason;
-use super::segment::{FlowKey, Segment};
+use crate::output_buffer::segment::{FlowKey, Segment};
 
 /// Connections on which the follower may send in one epoch.
 const FLOWS_MAX: usize = 4096;

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::segment::Segment;
+use crate::output_buffer::segment::Segment;
 use crate::support::fault::{Fault, is_injected};
 
 /// Matched bytes that stay available for a retransmission.

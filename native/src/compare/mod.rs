@@ -8,9 +8,6 @@ mod flow;
 mod inputs;
 mod payoff;
 mod reason;
-mod segment;
-#[cfg(test)]
-pub(crate) mod test_packets;
 
 pub use comparator::{Comparator, Verdict};
 pub use inputs::InputQueue;

@@ -6,8 +6,13 @@
 //!               └──────unseal────────┘   the transaction failed, so its output joins the next epoch
 //! ```
 
+mod bulk;
 mod packet_log;
+pub(crate) mod segment;
+#[cfg(test)]
+pub(crate) mod test_packets;
 
+pub use bulk::without_bulk_data;
 pub use packet_log::PacketLog;
 
 use crate::limits::{HOLD_HIGH_WATER_PERCENT, PACKET_MAX_BYTES};

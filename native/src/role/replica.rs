@@ -64,7 +64,7 @@ pub struct Replica {
     pub device_state: Vec<u8>,
     /// Hash of `device_state`. It is computed after the ack, off the critical path.
     pub device_state_hash: Option<u64>,
-    /// Acknowledged output whose release the primary has not confirmed.
+    /// Acknowledged output whose release the primary has not confirmed. It lacks bulk TCP data (`output_buffer/bulk.rs`).
     pub unreleased: PacketLog,
     /// Disk writes of the last epoch. Only these may be missing from the storage backends.
     pub writes: Arc<Writes>,

@@ -7,7 +7,7 @@ use super::invariant::Invariant::{
     Soundness,
 };
 use super::seeds::first_violation;
-use super::world::{FIRST_COMPARE_SEED, FIRST_RESYNC_SEED};
+use super::world::{FIRST_COMPARE_SEED, FIRST_DOWNLOAD_SEED, FIRST_RESYNC_SEED};
 use crate::support::fault::Fault;
 
 /// Every fault is detected within these seeds, most within the first few hundred.
@@ -208,6 +208,18 @@ fn detects_missing_output_replay() {
 #[test]
 fn detects_output_not_kept_on_secondary() {
     assert_detected(Fault::KeepNoOutputs, &[NoOutputLost]);
+}
+
+#[test]
+fn detects_wrongly_omitted_output() {
+    for fault in [
+        Fault::OmitSmallReplies,
+        Fault::OmitBeforeReset,
+        Fault::OmitFinalOutput,
+    ] {
+        let seeds = FIRST_DOWNLOAD_SEED..FIRST_DOWNLOAD_SEED + 500;
+        assert_detected_in(seeds, fault, &[NoOutputLost]);
+    }
 }
 
 #[test]

@@ -6,7 +6,8 @@ pub(super) enum Invariant {
     OutputCommit,
     /// I4: a replica equals exactly one checkpoint.
     AtomicCheckpoint,
-    /// The output of a replicated epoch is released, even after a failover.
+    /// The output of a replicated epoch is released, even after a failover. The only exception is bulk TCP data
+    /// (`Outputs::omissible`), and only if the promotion resumes that checkpoint, so that the guest can retransmit it.
     NoOutputLost,
     /// I5: every dirty page is sent.
     NoPageLost,

@@ -10,13 +10,14 @@ use std::rc::Rc;
 
 use super::invariant::Invariant;
 use super::oracle::Capture;
+use super::outputs::TcpSegment;
 use super::stamp::{Moment, STAMP_BYTES, Stamp, mix};
 use super::world::World;
 use crate::checkpoint::Flush;
-use crate::compare::test_packets::Tcp;
 use crate::disk::Storage;
 use crate::guest::{GuestEvent, Start};
 use crate::limits::PAGE_BYTES;
+use crate::output_buffer::test_packets::Tcp;
 use crate::support::fault::{Fault, rarely};
 use crate::support::page_set::PageSet;
 
@@ -166,12 +167,27 @@ impl Machine {
                 }
             }
             _ if !world.fault_free.get() && world.one_in(power_off_interval()) => {
-                world.trace(|| format!("guest {:?} powers itself off", self.at));
-                self.running = false;
-                self.ended = true;
-                self.guest_events.push_back(GuestEvent::PoweredOff);
+                self.power_off(world);
             }
             _ => self.guest_events.push_back(GuestEvent::Reset),
+        }
+    }
+
+    pub(super) fn power_off(&mut self, world: &World) {
+        world.trace(|| format!("guest {:?} powers itself off", self.at));
+        self.running = false;
+        self.ended = true;
+        self.guest_events.push_back(GuestEvent::PoweredOff);
+    }
+
+    /// Sends several packets in a row.
+    pub(super) fn send_download(&mut self, world: &World) {
+        for _ in 0..world.below(QUEUE / 4) {
+            if self.running {
+                self.at.number += 1;
+                self.chain = mix(self.chain, self.at.number);
+                self.send(world);
+            }
         }
     }
 
@@ -236,19 +252,46 @@ impl Machine {
             chain: self.chain,
             capture: 0,
         };
-        world.oracle.borrow_mut().sent(stamp);
         let mut packet = stamp.encode(bytes);
-        if world.compare.is_some() {
-            if !world.one_in(100) {
-                let length = u32::try_from(packet.len()).expect("a short packet");
-                packet = Tcp::data(self.sequence, &packet).packet();
-                self.sequence = self.sequence.wrapping_add(length);
+        let segment = self.next_segment(world, packet.len());
+        world.oracle.borrow_mut().sent(stamp, segment);
+        if let Some(TcpSegment { port, flags, .. }) = segment {
+            let length = u32::try_from(packet.len()).expect("a short packet");
+            let data = Tcp::data(self.sequence, &packet);
+            packet = Tcp {
+                port,
+                flags,
+                ..data
             }
+            .packet();
+            self.sequence = self.sequence.wrapping_add(length);
+        }
+        if world.compare.is_some() {
             world.oracle.borrow_mut().log_packet(stamp, &packet);
         }
         if self.outputs.len() < QUEUE {
             self.outputs.push_back(packet);
         }
+    }
+
+    /// Decides whether the next packet is a TCP segment, and of which kind.
+    fn next_segment(&self, world: &World, payload_bytes: usize) -> Option<TcpSegment> {
+        let (port, flags) = match self.chain % 32 {
+            _ if world.compare.is_some() => {
+                (!world.one_in(100)).then_some((80, TcpSegment::DATA))?
+            }
+            _ if !world.has_connections => return None,
+            0..20 => (80, TcpSegment::DATA),
+            20..26 => (81, TcpSegment::DATA),
+            26..28 => (80, TcpSegment::FIN),
+            28 => (80, TcpSegment::RESET),
+            _ => return None,
+        };
+        Some(TcpSegment {
+            port,
+            flags,
+            payload_bytes,
+        })
     }
 
     /// Sends a burst of packets during a slow engine operation. Only a pause stops QEMU from sending, so packets that
@@ -279,6 +322,7 @@ impl Machine {
             expected_disks: self.expected_disks,
             medium: self.medium.clone(),
             taken: 0,
+            omissible: Vec::new(),
             ended: self.ended,
         });
         self.saved = stamp.encode(bytes);

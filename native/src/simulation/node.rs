@@ -16,6 +16,7 @@ use super::machine::{
 };
 use super::network::SimulatedTransport;
 use super::oracle::{Promotable, ReplicaReport};
+use super::outputs::BULK_BYTES;
 use super::world::{VirtualClock, World};
 use crate::checkpoint::{ScrubPace, Statistics, SyncMode};
 use crate::compare::Unmatched;
@@ -234,6 +235,7 @@ impl Node {
                 batch_pages: 3,
                 scattered_pages: 2,
                 growth_step_bytes: if world.lacks_memory { 64 } else { 1 << 30 },
+                bulk_bytes: BULK_BYTES,
             },
             shared_status,
             events: mock_control.events(),

@@ -11,7 +11,7 @@ use self::follower::Followers;
 pub(super) use self::follower::Promotable;
 use super::invariant::{Invariant, Violation};
 use super::machine::Contents;
-use super::outputs::Outputs;
+use super::outputs::{Outputs, TcpSegment};
 use super::stamp::{Moment, Stamp};
 use super::tally::Tally;
 use super::world::NODES;
@@ -31,6 +31,8 @@ pub(super) struct Capture {
     pub(super) medium: String,
     /// Logical time of the last packet in the epoch.
     pub(super) taken: u64,
+    /// The packets that the checkpoint may omit, unless it is never resumed.
+    pub(super) omissible: Vec<Moment>,
     /// The guest had powered itself off.
     pub(super) ended: bool,
 }
@@ -51,6 +53,8 @@ struct Timeline {
     may_be_ended: bool,
     /// The parent's output up to this moment must be released before the guest resumes.
     must_release: Option<Moment>,
+    /// The exceptions, which the guest retransmits.
+    omissible: Vec<Moment>,
 }
 
 /// A complete replica at its last check.
@@ -146,8 +150,8 @@ impl Oracle {
     }
 
     /// Records a packet that the guest has sent.
-    pub(super) fn sent(&mut self, stamp: Stamp) {
-        self.outputs.sent(stamp);
+    pub(super) fn sent(&mut self, stamp: Stamp, segment: Option<TcpSegment>) {
+        self.outputs.sent(stamp, segment);
     }
 
     /// Records a checkpoint.
@@ -170,13 +174,20 @@ impl Oracle {
     pub(super) fn sealed(&mut self, taken: u64) {
         let (_, capture) = self.captures.back_mut().expect("a guest was captured");
         capture.taken = taken;
+        capture.omissible = self.outputs.omissible(Moment {
+            number: taken,
+            ..capture.at
+        });
     }
 
     /// Records that the guest resumes at `at`.
     pub(super) fn resumed(&mut self, at: Moment) {
         self.living = Some(at.timeline);
         let must_release = self.timeline(at.timeline).must_release.take();
-        if let Some(lost) = must_release.and_then(|latest| self.outputs.waiting(latest)) {
+        let omissible = std::mem::take(&mut self.timeline(at.timeline).omissible);
+        let waiting = |except| must_release.and_then(|latest| self.outputs.waiting(latest, except));
+        self.tally.retransmissions += u64::from(waiting(&[]).is_some());
+        if let Some(lost) = waiting(&omissible) {
             let message =
                 format!("packet {lost:?} was not released before the promoted guest resumed");
             self.violated(Invariant::NoOutputLost, message);
@@ -219,7 +230,7 @@ impl Oracle {
             number: taken,
             ..held.at
         };
-        if let Some(lost) = self.outputs.waiting(latest) {
+        if let Some(lost) = self.outputs.waiting(latest, &[]) {
             let message = format!("packet {lost:?} of a powered-off guest was not released");
             self.violated(Invariant::NoOutputLost, message);
         }
@@ -323,7 +334,7 @@ impl Oracle {
             number: u64::MAX,
             ..at
         };
-        self.outputs.waiting(latest).is_none()
+        self.outputs.waiting(latest, &[]).is_none()
     }
 
     /// Checks that a permanently stopped guest has no unreleased output.
@@ -453,6 +464,7 @@ impl Oracle {
         let (_, capture) = capture?;
         let (taken, had_ended, expected_disks) =
             (capture.taken, capture.ended, capture.expected_disks);
+        let omissible = capture.omissible.clone();
         let timeline = self.timeline(stamp.at.timeline);
         let (seen, ended) = (timeline.seen, timeline.ended || had_ended);
         if seen > stamp.at.number {
@@ -470,6 +482,7 @@ impl Oracle {
             self.violated(Invariant::NoSplitBrain, message);
         }
         let at = self.begin(Some(stamp.at));
+        self.timeline(at.timeline).omissible = omissible;
         self.timeline(at.timeline).must_release = Some(Moment {
             number: taken,
             ..stamp.at

@@ -1,6 +1,7 @@
 //! Runs one seed: random steps and faults, then a fault-free phase in which the cluster must recover.
 
 mod compare;
+mod download;
 mod resync;
 mod scrub;
 mod switchover;
@@ -12,7 +13,7 @@ use super::cluster::Cluster;
 use super::invariant::{Invariant, Violation};
 use super::tally::Tally;
 use super::tampering::Tampering;
-use super::world::{FIRST_RESYNC_SEED, NODES, World};
+use super::world::{FIRST_DOWNLOAD_SEED, FIRST_RESYNC_SEED, NODES, World};
 use crate::control::State;
 use crate::limits::TEST_RESTORE_BACKOFF;
 
@@ -68,6 +69,8 @@ impl Scenario {
             self.run_compare_episodes()?;
         } else if seed >= FIRST_RESYNC_SEED {
             self.run_resync_episodes()?;
+        } else if seed >= FIRST_DOWNLOAD_SEED {
+            self.run_download_episodes()?;
         } else {
             self.run_steps(STEPS)?;
         }

@@ -1,6 +1,6 @@
 //! Stamps that identify the origin of packets and device states.
 
-use crate::compare::test_packets::PAYLOAD_AT;
+use crate::output_buffer::test_packets::PAYLOAD_AT;
 
 /// A logical time within a timeline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -7,6 +7,8 @@ pub(super) struct Tally {
     pub(super) epochs_held: u64,
     pub(super) packets_seen: u64,
     pub(super) hot_promotions: u64,
+    /// Promotions that left bulk TCP data to the guest's retransmission.
+    pub(super) retransmissions: u64,
     pub(super) powered_off_promotions: u64,
     /// Switchovers with role reversal.
     pub(super) swaps: u64,
@@ -24,6 +26,7 @@ impl std::ops::AddAssign for Tally {
         self.epochs_held += other.epochs_held;
         self.packets_seen += other.packets_seen;
         self.hot_promotions += other.hot_promotions;
+        self.retransmissions += other.retransmissions;
         self.powered_off_promotions += other.powered_off_promotions;
         self.swaps += other.swaps;
         self.drive_changes += other.drive_changes;

@@ -17,6 +17,8 @@ use crate::support::fault::{Fault, is_injected};
 /// Maximum number of hosts.
 pub(super) const NODES: usize = 3;
 
+/// The first seed that aims its faults at downloads.
+pub(super) const FIRST_DOWNLOAD_SEED: u64 = 400_000;
 /// The first seed that aims its faults at resyncs.
 pub(super) const FIRST_RESYNC_SEED: u64 = 500_000;
 /// The first seed whose engines use compare mode.
@@ -46,6 +48,8 @@ pub(super) struct World {
     pub(super) pages: usize,
     /// Set in compare mode, to the fixed `flush` setting. Guests then send TCP and leave the shared disk alone.
     pub(super) compare: Option<Flush>,
+    /// Outside compare mode, the guests send mostly TCP, on several connections.
+    pub(super) has_connections: bool,
     /// The buffers grow in tiny steps, for which the hosts sometimes have no memory.
     pub(super) lacks_memory: bool,
     /// Fault injection is off. Guests are mostly idle and do not power off.
@@ -87,6 +91,8 @@ impl World {
             } else {
                 Flush::Memory
             }),
+            has_connections: seed % 5 < 2
+                || (FIRST_DOWNLOAD_SEED..FIRST_RESYNC_SEED).contains(&seed),
             lacks_memory: seed % 7 == 5,
             fault_free: Cell::new(false),
             has_steady_clock: Cell::new(false),

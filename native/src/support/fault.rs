@@ -58,6 +58,12 @@ pub(crate) enum Fault {
     NoReplay,
     /// Do not keep unreleased output on the secondary.
     KeepNoOutputs,
+    /// Omit the data of every TCP connection from a checkpoint with much output.
+    OmitSmallReplies,
+    /// Omit the data of a TCP connection that the guest has reset.
+    OmitBeforeReset,
+    /// Omit bulk TCP data from the checkpoint of a halted guest.
+    OmitFinalOutput,
     /// Do not drain the guest's packet socket during the dirty-page scan.
     NoDrainDuringScan,
     /// Treat a checkpoint as final although some packets did not fit into the output buffer.

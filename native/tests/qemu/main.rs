@@ -16,6 +16,7 @@ mod devices;
 mod disk_errors;
 mod disk_server;
 mod disks;
+mod download;
 mod encoding;
 mod engine_start;
 mod epoch_limits;

@@ -10,6 +10,8 @@ if [ -s /run/scrub-rate ]; then
 	KEMARI_SCRUB_RATE=$(</run/scrub-rate)
 	export KEMARI_SCRUB_RATE
 fi
+# A test machine usually has too few CPUs for the encoding workers that a server starts.
+export KEMARI_WORKERS=2
 exec >>/var/log/pacemaker/console.log 2>&1
 until pacemakerd -f; do
 	[ $? != 100 ] || exit 0

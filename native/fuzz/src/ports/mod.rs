@@ -260,6 +260,7 @@ where
             growth_step_bytes: 1 << 12,
             scattered_pages: 2,
             pre_copy_pages: 2,
+            bulk_bytes: 64,
         },
         shared_status: SharedStatus::new(first_status(&spec, id, &platform, 1), Alive::default()),
         events: EventSender::discarding().expect("create the event sender"),

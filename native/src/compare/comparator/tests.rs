@@ -1,7 +1,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::compare::test_packets::Tcp;
+use crate::output_buffer::test_packets::Tcp;
 
 const FIN: u8 = 0x11;
 const SYN: u8 = 0x12;

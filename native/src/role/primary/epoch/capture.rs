@@ -250,7 +250,7 @@ impl<P: Ports> Checkpoints<'_, P> {
         let since_1970 = captured_at.duration_since(SystemTime::UNIX_EPOCH);
         let lag = self.guest.vm.time().unwrap_or_default().lag;
         TransactionHeader {
-            // The transaction carries all output of earlier epochs that has not been released.
+            // The transaction replaces the secondary's copy of the unreleased output.
             released_epoch: awaited.epoch - 1,
             captured_ns: nanoseconds(since_1970.unwrap_or_default()),
             lag_ns: nanoseconds(lag),

@@ -11,6 +11,7 @@ use super::{Checkpoints, Pages};
 use crate::disk::{DiskReplicas, Rest};
 use crate::guest::{Devices, GuestError};
 use crate::link::LinkError;
+use crate::output_buffer::without_bulk_data;
 use crate::release::Awaited;
 use crate::role::primary::{Engine, Failure, Ports};
 use crate::support::fault::{Fault, is_injected};
@@ -104,11 +105,11 @@ impl<P: Ports> Checkpoints<'_, P> {
             let state = self.capture.staging.read_device_state(&mut self.guest.vm)?;
             self.confirm_state()?;
             self.send_pages(engine, all, true)?;
-            self.encode_state(state);
+            self.encode_state(engine, state);
         } else {
             self.send_pages(engine, all, false)?;
             let state = self.capture.staging.read_device_state(&mut self.guest.vm)?;
-            self.encode_state(state);
+            self.encode_state(engine, state);
             flush_early(self.peer, self.capture.staged());
             self.confirm_state()?;
         }
@@ -120,7 +121,7 @@ impl<P: Ports> Checkpoints<'_, P> {
         self.peer.flush(self.capture.staged());
     }
 
-    fn encode_state(&mut self, state: Range<usize>) {
+    fn encode_state(&mut self, engine: &Engine<P>, state: Range<usize>) {
         if let Some(link) = self.peer.sender() {
             link.encoder().device_state(
                 self.capture.staging.body(),
@@ -132,7 +133,13 @@ impl<P: Ports> Checkpoints<'_, P> {
                 link.encoder().disk_writes(in_flight.writes());
                 self.capture.costs.encoded.disk_bytes = link.outgoing.bytes_encoded() - before;
             }
-            link.encoder().outputs(self.output.buffer().sealed().iter());
+            let packets = self.output.buffer().sealed();
+            // A powered-off guest retransmits nothing, and a switchover should not wait for a retransmission.
+            if self.guest.lifecycle.is_halted() && !is_injected(Fault::OmitFinalOutput) {
+                link.encoder().outputs(packets.iter());
+            } else {
+                (link.encoder()).outputs(without_bulk_data(packets, engine.sizes.bulk_bytes));
+            }
         }
     }
 

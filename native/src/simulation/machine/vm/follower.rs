@@ -140,7 +140,7 @@ impl SimulatedFollower {
                 chain: mix(stamp.chain, 1),
                 capture: 0,
             };
-            oracle.sent(own);
+            oracle.sent(own, None);
             own.replace_in(&mut packet);
         }
         self.outputs.borrow_mut().push_back(packet);

@@ -1,6 +1,6 @@
 //! Parses a guest's packet as a TCP segment (RFC 9293). The guest controls every byte.
 //!
-//! The parser accepts only what the comparison understands completely. It rejects IP options, fragments, extension headers and
+//! The parser accepts only what its callers understand completely. It rejects IP options, fragments, extension headers and
 //! urgent data. It also rejects unknown TCP options, because Multipath TCP, for example, acknowledges data in an option.
 
 use crate::support::interfaces::{agent_bytes, frame_of};
@@ -22,7 +22,7 @@ const URG: u8 = 0x20;
 
 /// One direction of a connection, including the interface, the MAC addresses and the VLAN tags.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct FlowKey {
+pub(crate) struct FlowKey {
     interface: usize,
     ethernet: [u8; MAC_ADDRESSES_BYTES + VLAN_TAGS_MAX * VLAN_TAG_BYTES + 2],
     addresses: [u8; 32],
@@ -31,21 +31,21 @@ pub(super) struct FlowKey {
 
 /// The fields of a segment that its receiver relies on.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Segment<'a> {
-    pub(super) key: FlowKey,
-    pub(super) sequence: u32,
-    pub(super) ack: u32,
+pub(crate) struct Segment<'a> {
+    pub(crate) key: FlowKey,
+    pub(crate) sequence: u32,
+    pub(crate) ack: u32,
     /// `TSval` of RFC 7323.
-    pub(super) timestamp: Option<u32>,
-    pub(super) has_fin: bool,
+    pub(crate) timestamp: Option<u32>,
+    pub(crate) has_fin: bool,
     /// The segment opens or resets a connection. Only `key` is meaningful then.
-    pub(super) is_syn_or_reset: bool,
-    pub(super) payload: &'a [u8],
+    pub(crate) is_syn_or_reset: bool,
+    pub(crate) payload: &'a [u8],
 }
 
 impl<'a> Segment<'a> {
     /// Parses a packet in the format of [`crate::support::interfaces`].
-    pub(super) fn parse(packet: &'a [u8]) -> Option<Self> {
+    pub(crate) fn parse(packet: &'a [u8]) -> Option<Self> {
         let (interface, frame) = frame_of(packet).filter(|_| agent_bytes(packet).is_none())?;
         let (ethernet, ether_type, network) = split_ethernet(frame)?;
         let (addresses, tcp) = match ether_type {
@@ -143,7 +143,7 @@ fn padded<const N: usize>(bytes: &[u8]) -> [u8; N] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::compare::test_packets::{IP_AT, TCP_AT, Tcp};
+    use crate::output_buffer::test_packets::{IP_AT, TCP_AT, Tcp};
 
     fn changed(at: usize, byte: u8) -> Vec<u8> {
         let mut packet = Tcp::data(7, b"hello").packet();
