@@ -20,6 +20,10 @@ const SCAN = [
 ];
 
 describe('the bulk metrics', () => {
+  test('omit a ratio to a guest that did not run', () => {
+    expect(recorded(SCAN.slice(1)).figures).toMatchObject({ bulk_scan_rate_ratio: null });
+  });
+
   test('divide the rates of the same round, and keep the spread', () => {
     const { figures, rows } = recorded([
       ...SCAN,

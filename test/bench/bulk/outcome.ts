@@ -37,8 +37,9 @@ function valuesOf(outcome: BulkOutcome | undefined, key: keyof Round): number[] 
   return outcome?.rounds.flatMap((round) => round[key] ?? []) ?? [];
 }
 
+/** A run of the protected guest alone has no `bases`, and therefore no ratio. */
 function divide(values: readonly number[], bases: readonly number[]): number[] {
-  return values.map((value, round) => value / (bases[round] ?? NaN));
+  return values.slice(0, bases.length).map((value, round) => value / (bases[round] ?? NaN));
 }
 
 /** Returns a metric's value in each round. Only the reply time also counts the loads on text. */

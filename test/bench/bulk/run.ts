@@ -138,9 +138,11 @@ async function measureLineup<Load>(
       for (let number = 0; number < rounds; number += 1) {
         for (const { column, subject, found } of orderOf(entries, number)) {
           progress(`round ${number + 1}, ${column}`);
-          const round = await measured(subject, async ({ address }) =>
-            runOnce(fixture, COLUMNS[column], address, protocol, await prepare(address, load, data)),
-          );
+          const round = await measured(subject, async ({ address }) => {
+            // The runs share their data, and a reference to an earlier run would understate the link bytes.
+            if (subject.name === 'guarded') await fixture.pair.relink();
+            return runOnce(fixture, COLUMNS[column], address, protocol, await prepare(address, load, data));
+          });
           const isCompared =
             subject.name === 'guarded' && round.reply_ms !== undefined && quiet_ms !== undefined;
           found.push(isCompared ? { ...round, reply_ratio: round.reply_ms / quiet_ms } : round);

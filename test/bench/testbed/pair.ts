@@ -96,6 +96,23 @@ export class Pair {
     await control.setLink({ listen, peers: [], transport, key_replaced: false });
   }
 
+  /** Replaces the sync link, as a change of the key does. The engines forget which blocks the secondary has. */
+  async relink(): Promise<void> {
+    const host = this.#primary.host === 'n1' ? 'n1' : 'n2';
+    const { listen, peers, transport } = await specOf({
+      machine: this.#machine,
+      host,
+      run: this.#testbed.run,
+    });
+    const before = (await this.#primary.status()).peer.connections;
+    await this.#primary.control.setLink({ listen, peers, transport, key_replaced: true });
+    const isReplaced = async () => {
+      const { peer, state } = await this.#primary.status();
+      return peer.connections > before && state === 'protected';
+    };
+    await waitFor('the new link', isReplaced, { timeout_ms: 30_000, interval_ms: 10 });
+  }
+
   /** Kills the primary and returns the secondary, which may now be promoted. */
   async loseHost(): Promise<BenchEngine> {
     await this.#primary.kill();
