@@ -5,20 +5,25 @@ import { createCommand } from '../../lab/kemari/resource.js';
 import { setUpWitnesses } from '../../lab/kemari/witness.js';
 import { startPcsd } from '../../lab/pcsd.js';
 import { COUNTER_PORT } from '../../lab/traffic/traffic.js';
-import { expectRefusal, kemari, outputOf } from '../operations/disk-commands.js';
+import { kemari, outputOf } from '../operations/disk-commands.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 import { underLoad, upgradeNode } from './procedure.js';
 import { failOverTo, install, startPrevious } from './releases.js';
 
-test('a rolling upgrade of a busy guest from 0.5.0, with a power cut in each direction while the releases are mixed', async (context) => {
+test('a rolling upgrade of a busy guest from 0.6.0, with a power cut in each direction while the releases are mixed', async (context) => {
   const guest = await startPrevious(
     context,
-    '0.5.0',
+    '0.6.0',
     () => ProtectedGuest.hosts({ default_timers: true, qdevice: true, fence_duration_s: 10 }),
     createCommand(RESOURCE, { disk_mode: 'replicated' }),
   );
   const { lab } = guest;
   const tune = (node: string) => lab.node(node).run(['kemari', 'tune', '--apply'], { timeout_ms: 120_000 });
+  const expectEqualRam = async (node: string) => {
+    expect(outputOf(await kemari(guest, node, 'verify', '--memory', '--json'))).toMatchObject({
+      equal: true,
+    });
+  };
   await setUpWitnesses(lab);
   await startPcsd(lab);
   await underLoad(guest, async (settle) => {
@@ -31,14 +36,12 @@ test('a rolling upgrade of a busy guest from 0.5.0, with a power cut in each dir
     await settle();
     await tune(newer);
     await failOverTo(guest, settle, newer, 'current');
-    expectRefusal(await kemari(guest, newer, 'verify', '--memory'), 'a release after 0.5.0 on both nodes');
-    await failOverTo(guest, settle, older, '0.5.0');
+    await expectEqualRam(newer);
+    await failOverTo(guest, settle, older, '0.6.0');
     await upgradeNode(guest, older, (node) => install(guest, node));
     await settle();
     expect(await guest.armed()).toMatchObject({ primary: newer });
-    expect(outputOf(await kemari(guest, newer, 'verify', '--memory', '--json'))).toMatchObject({
-      equal: true,
-    });
+    await expectEqualRam(newer);
     expect(await ask(lab, COUNTER_PORT, 'verify')).toBe('verify 1');
   });
   expect(await guest.coldBoots()).toBe(1);
