@@ -63,6 +63,8 @@ pub struct Sizes {
     pub growth_step_bytes: usize,
     /// A checkpoint omits the data of a TCP connection that has more payload than this in it.
     pub bulk_bytes: usize,
+    /// The disk blocks that a secondary keeps for references. They must cover the reads of an epoch and its overshoot.
+    pub window_blocks: u32,
 }
 
 impl Sizes {
@@ -80,6 +82,7 @@ impl Sizes {
         pre_copy_pages: 2048,
         growth_step_bytes: 4 << 20,
         bulk_bytes: 64 << 10,
+        window_blocks: 14 << 10,
     };
 
     /// Returns the sizes for a guest with `pages` pages of RAM.
@@ -185,6 +188,9 @@ pub const DISK_ENTRY_BYTES: usize = 128;
 pub const DISK_REQUEST_MAX_BYTES: u32 = 32 << 20;
 /// Concurrent requests per disk. Matches the limit of QEMU's NBD client.
 pub const DISK_WORKERS: usize = 16;
+/// The smallest disk request that goes to the secondary's window ahead of its checkpoint. Each one costs wake-ups on both nodes.
+pub const DISK_BULK_MIN_BYTES: usize = 32 << 10;
+
 /// Concurrent writes during the writeback of an epoch.
 pub const DISK_WRITERS: usize = 8;
 /// Largest read buffer that an NBD worker keeps for reuse.

@@ -9,6 +9,8 @@ mod compare;
 mod model;
 #[path = "protocol_model/output.rs"]
 mod output;
+#[path = "protocol_model/references.rs"]
+mod references;
 #[path = "common/search.rs"]
 mod search;
 

@@ -152,6 +152,7 @@ export const LONG_SUITES: readonly Suite[] = [
     qemu: [
       ...modules('devices', 'interfaces', 'buses', 'nvram', 'guest_agent', 'watchdog', 'media', 'resize'),
       ...modules('tpm'),
+      'download::e1000_download',
       'output_commit::e1000_output',
     ],
     vitest: [scenarios('devices')],
@@ -186,7 +187,15 @@ export const LONG_SUITES: readonly Suite[] = [
     description:
       "The engine's NBD server, shared and replicated disks, the failover journal, storage back ends",
     packages: [...NBD_CLIENTS, 'nbdkit', 'tgt', 'qemu-block-extra'],
-    qemu: modules('disks', 'disk_errors', 'disk_server', 'journal', 'sparse_disks', 'storage_backends'),
+    qemu: modules(
+      'bulk_io',
+      'disks',
+      'disk_errors',
+      'disk_server',
+      'journal',
+      'sparse_disks',
+      'storage_backends',
+    ),
   },
   {
     name: 'nfs',

@@ -299,7 +299,11 @@ fn connection(codec: Option<Codec>) -> Vec<u8> {
 }
 
 pub fn seeds() -> Vec<Vec<u8>> {
-    connections().iter().map(|wire| input(wire)).collect()
+    let mut seeds: Vec<_> = connections().iter().map(|wire| input(wire)).collect();
+    // The references replace the last frame, which has no payload.
+    let protected = &seeds[0][..seeds[0].len() - 4];
+    seeds.push([protected, &input(&crate::references::third_epoch())].concat());
+    seeds
 }
 
 /// Builds a `SyncPages` frame whose header declares compression with `codec`.
@@ -406,6 +410,34 @@ mod tests {
         .concat();
         let (host, _) = played(&back);
         assert!(!host.secondary().is_connected());
+    }
+
+    #[test]
+    fn a_reference_is_applied_only_if_its_digest_matches() {
+        let seed = &seeds()[3];
+        let (host, outbound) = played(seed);
+        assert_eq!(outbound.last(), Some(&FrameKind::Ack));
+        assert_eq!(
+            host.memory.0.borrow()[20 * PAGE_BYTES..][..PAGE_BYTES],
+            [5; PAGE_BYTES]
+        );
+        assert_eq!(host.secondary().replica().writes.bytes(), 3 * 4096);
+        for (kind, last_digest) in [
+            (FrameKind::References, 1),
+            (FrameKind::DiskWrites, 1),
+            (FrameKind::Blocks, 1 + PAGE_BYTES),
+        ] {
+            let mut steps: Vec<_> = steps(seed).into_iter().map(<[u8]>::to_vec).collect();
+            let at = (steps.iter().position(|step| step[0] == kind as u8)).expect("a frame");
+            let length = steps[at].len();
+            steps[at][length - last_digest] ^= 1;
+            // Without the commit frame, only the verification can close the link.
+            steps.pop();
+            assert!(
+                !played(&steps.concat()).0.secondary().is_connected(),
+                "{kind:?}"
+            );
+        }
     }
 
     #[test]

@@ -19,6 +19,7 @@ mod packed;
 mod ports;
 mod primary;
 mod qmp;
+mod references;
 mod secondary;
 mod secure;
 mod spec;

@@ -11,6 +11,7 @@ mod overhead;
 mod page_encoder;
 mod paused_share;
 mod policy;
+mod reference_index;
 mod scrub_pace;
 mod slowdown;
 mod staging;
@@ -24,6 +25,7 @@ pub use encoding::{DrainRate, EncodingName, EncodingSelector, LinkRate, UNKNOWN_
 pub use page_encoder::{NewPages, PageEncoder};
 pub use paused_share::PausedShare;
 pub use policy::{EpochBounds, Policy};
+pub use reference_index::ReferenceIndex;
 pub use scrub_pace::ScrubPace;
 pub use slowdown::{Slowdown, SlowdownCause};
 pub use staging::Staging;

@@ -27,6 +27,7 @@ use super::backend::store_error::StoreError;
 use super::backend::writeback_error::WritebackError;
 use super::changes::record::ChangeRecord;
 use super::changes::stamp::Stamp;
+use super::frontend::bulk_log::BulkLog;
 use super::frontend::chip::{self, Chip};
 use super::frontend::chip_image::ChipImage;
 use super::frontend::device::Device;
@@ -325,6 +326,7 @@ impl Storage for Disks {
     fn seal(&self, epoch: u64) -> Arc<Writes> {
         let mut state = self.shared.lock();
         state.is_epoch_overdue = false;
+        state.bulk.end_epoch();
         state.complete_buffer().seal(epoch)
     }
 
@@ -372,6 +374,10 @@ impl Storage for Disks {
     ) -> T {
         let state = &mut *self.shared.lock();
         action(&mut state.changes, &state.buffer)
+    }
+
+    fn with_bulk_log<T: Default>(&self, action: impl FnOnce(&mut BulkLog) -> T) -> T {
+        action(&mut self.shared.lock().bulk)
     }
 
     fn is_settled(&self) -> bool {

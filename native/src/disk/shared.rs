@@ -14,6 +14,7 @@ use super::access::mirror::Mirror;
 use super::backend::store::Store;
 use super::backend::writeback_error::WritebackError;
 use super::changes::record::ChangeRecord;
+use super::frontend::bulk_log::BulkLog;
 use super::frontend::chip_image::ChipImage;
 use super::frontend::usage::Counters;
 use super::writeback::pace::{Load, Pace};
@@ -79,6 +80,8 @@ pub struct State {
     pub mode: Mode,
     /// The write buffer.
     pub buffer: WriteBuffer,
+    /// The large requests that the secondary does not know yet.
+    pub bulk: BulkLog,
     /// The last acknowledged epoch, while writes are buffered.
     pub acked_epoch: Option<u64>,
     /// The last epoch with writes that compare mode has revealed to clients before their checkpoint.
@@ -223,6 +226,7 @@ impl Shared {
             state: Mutex::new(State {
                 mode: Mode::Through,
                 buffer: WriteBuffer::new(stores.len()),
+                bulk: BulkLog::default(),
                 acked_epoch: None,
                 revealed_epoch: None,
                 mirror: None,

@@ -11,6 +11,7 @@ use super::backend::lock::OtherHolders;
 use super::backend::store_error::StoreError;
 use super::backend::writeback_error::WritebackError;
 use super::changes::record::ChangeRecord;
+use super::frontend::bulk_log::BulkLog;
 use super::journal::{JournalError, JournalHandle, JournalSettings};
 use super::replication::copies::DiskReplicas;
 use super::shared::GuestIoError;
@@ -132,6 +133,11 @@ pub trait Storage: DiskReplicas {
         &self,
         _action: impl FnOnce(&mut ChangeRecord, &WriteBuffer) -> T,
     ) -> T {
+        T::default()
+    }
+
+    /// Calls `action` with the log of large requests, unless the disks keep none.
+    fn with_bulk_log<T: Default>(&self, _action: impl FnOnce(&mut BulkLog) -> T) -> T {
         T::default()
     }
 

@@ -1,8 +1,10 @@
-//! Blocking socket operations under a deadline, for the handshake.
+//! Blocking socket operations under a deadline.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::LinkError;
 use crate::limits::DISCARD_MAX_BYTES;
@@ -61,4 +63,18 @@ pub(super) fn is_timeout(error: &io::Error) -> bool {
         error.kind(),
         io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut | io::ErrorKind::Interrupted
     )
+}
+
+/// Returns whether the socket has become ready for one of the `flags` within `timeout`.
+pub(super) fn wait_until_ready(
+    socket: &TcpStream,
+    flags: PollFlags,
+    timeout: Duration,
+) -> io::Result<bool> {
+    let timeout = Timespec::try_from(timeout).map_err(io::Error::other)?;
+    match poll(&mut [PollFd::new(socket, flags)], Some(&timeout)) {
+        Ok(ready) => Ok(ready > 0),
+        Err(rustix::io::Errno::INTR) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
 }

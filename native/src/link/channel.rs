@@ -5,8 +5,9 @@ use std::net::TcpStream;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::event::PollFlags;
 
+use super::blocking::wait_until_ready;
 use super::rdma::BackgroundClose;
 use super::secure::SecureStream;
 use super::{Transport, rdma};
@@ -53,11 +54,25 @@ fn disable_pacing(socket: &TcpStream) {
 
 impl Transport for Channel {
     fn wait_writable(&mut self, timeout: Duration) -> io::Result<()> {
-        let timeout = Timespec::try_from(timeout).map_err(io::Error::other)?;
-        match poll(&mut [PollFd::new(self, PollFlags::OUT)], Some(&timeout)) {
-            Ok(_) | Err(rustix::io::Errno::INTR) => Ok(()),
-            Err(error) => Err(error.into()),
+        wait_until_ready(self.socket(), PollFlags::OUT, timeout).map(drop)
+    }
+
+    fn wait_readable(&mut self, timeout: Duration) -> io::Result<()> {
+        wait_until_ready(self.socket(), PollFlags::IN, timeout).map(drop)
+    }
+
+    fn is_authenticated(&self) -> bool {
+        matches!(self, Self::Secure(_))
+    }
+
+    fn allow_sender_thread(&mut self) {
+        if let Self::Secure(stream) = self {
+            stream.allow_sender_thread();
         }
+    }
+
+    fn is_thread_sending(&self) -> bool {
+        matches!(self, Self::Secure(stream) if stream.queued_bytes() > 0)
     }
 
     fn wants_write(&self) -> bool {
@@ -68,7 +83,11 @@ impl Transport for Channel {
     }
 
     fn queued_bytes(&self) -> u32 {
-        unsent_bytes(self.socket()).unwrap_or(0)
+        let for_thread = match self {
+            Self::Plain(_) => 0,
+            Self::Secure(stream) => u32::try_from(stream.queued_bytes()).unwrap_or(0),
+        };
+        unsent_bytes(self.socket()).unwrap_or(0) + for_thread
     }
 
     fn limit_queue(&self, bytes: Option<usize>) {

@@ -25,7 +25,7 @@ use self::send_limits::Limited;
 use crate::limits::HEARTBEAT;
 use crate::support::clock::Clock;
 use crate::sys::tcp_info::TcpInfo;
-use crate::wire::limits::{HEADER_BYTES, PROTOCOL_MIN};
+use crate::wire::limits::{HEADER_BYTES, PROTOCOL_MIN, PROTOCOL_REFERENCES};
 use crate::wire::{
     ControlKind, Encoder, Filled, FrameError, FrameReader, Outgoing, Progress, Refuse, SendState,
 };
@@ -192,7 +192,26 @@ impl<T: Transport> Link<T> {
     #[must_use]
     pub fn with_protocol(mut self, protocol: u16) -> Self {
         self.direction.set_protocol(protocol);
+        if protocol >= PROTOCOL_REFERENCES && self.transport.is_authenticated() {
+            self.direction.set_checksums(false);
+            self.reader.rely_on_transport();
+        }
         self
+    }
+
+    /// See [`SendState::set_checksums`].
+    pub fn has_checksums(&self) -> bool {
+        self.direction.has_checksums()
+    }
+
+    /// See [`Transport::allow_sender_thread`].
+    pub fn allow_sender_thread(&mut self) {
+        self.transport.allow_sender_thread();
+    }
+
+    /// Returns false if the transport cannot wait for data. See [`Transport::wait_readable`].
+    pub fn wait_readable(&mut self, timeout: Duration) -> bool {
+        self.transport.wait_readable(timeout).is_ok()
     }
 
     /// The negotiated protocol version. The peer understands no frame of a later version.
@@ -223,6 +242,11 @@ impl<T: Transport> Link<T> {
     /// Whether the send queue or the transport has unsent data.
     pub fn wants_write(&self) -> bool {
         !self.outgoing.is_empty() || self.transport.wants_write()
+    }
+
+    /// Whether any data has yet to reach the kernel.
+    pub fn has_backlog(&self) -> bool {
+        self.wants_write() || self.transport.is_thread_sending()
     }
 
     /// Whether the event loop should poll the link for writability.

@@ -15,10 +15,31 @@ pub trait Transport: Read + Write {
     /// Any error from the wait. The connection is then unusable.
     fn wait_writable(&mut self, timeout: Duration) -> io::Result<()>;
 
+    /// Like [`Transport::wait_writable`], until the stream has data. By default, the transport cannot wait.
+    ///
+    /// # Errors
+    /// See [`Transport::wait_writable`].
+    fn wait_readable(&mut self, _timeout: Duration) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Whether the transport detects every change of the data.
+    fn is_authenticated(&self) -> bool {
+        false
+    }
+
+    /// Lets a thread encrypt and send large writes, if the transport can.
+    fn allow_sender_thread(&mut self) {}
+
+    /// Whether that thread has unsent data.
+    fn is_thread_sending(&self) -> bool {
+        false
+    }
+
     /// Whether the transport buffers unsent data. If so, the peer cannot have received the last byte.
     fn wants_write(&self) -> bool;
 
-    /// The number of written bytes that still wait in the kernel, or 0 if that is unknown.
+    /// The number of written bytes that still wait in the kernel or for the sender thread, or 0 if that is unknown.
     fn queued_bytes(&self) -> u32 {
         0
     }

@@ -80,7 +80,7 @@ mod tests {
     fn only_a_connection_above_the_limit_is_omitted() {
         assert_eq!(kept(&download(3)), download(3));
         assert!(kept(&download(4)).is_empty());
-        assert!(kept(&[segment(80, 0x18, &[7; 60_000])]).is_empty());
+        assert!(kept(&[segment(80, 0x18, &vec![7; 60_000])]).is_empty());
         let replies: Vec<_> = (0..100).map(|port| segment(port, 0x18, &DATA)).collect();
         assert_eq!(kept(&replies), replies);
     }

@@ -12,6 +12,7 @@ use crate::release::Device;
 use crate::spec::{DriveChange, Machine, Spec};
 use crate::support::clock::Clock;
 use crate::wire::Fingerprint;
+use crate::wire::references::{Key, random_key};
 
 /// All external dependencies of a role.
 pub trait Ports {
@@ -130,6 +131,11 @@ pub trait Ports {
     /// The number of threads that help to encode a large checkpoint.
     fn encoding_workers(&self) -> usize {
         0
+    }
+
+    /// A secret key for the references of one connection.
+    fn reference_key(&self) -> Option<Key> {
+        random_key()
     }
 
     /// Asks the initial syncs of this host to yield the link for a moment.

@@ -49,6 +49,23 @@ fn detects_release_before_ack() {
 }
 
 #[test]
+fn detects_stale_references() {
+    for fault in [
+        Fault::ReferToChangedPages,
+        Fault::ReferToReplacedBlocks,
+        Fault::FillReplacedBlocks,
+    ] {
+        assert_detected(fault, &[Soundness]);
+    }
+}
+
+#[test]
+fn detects_unverified_references() {
+    assert_detected(Fault::TrustReferences, &[AtomicCheckpoint, NoPageLost]);
+    assert_detected(Fault::TrustReferences, &[Disk]);
+}
+
+#[test]
 fn detects_scrub_of_pages_in_flight() {
     assert_detected(Fault::ScrubPagesInFlight, &[Invariant::NoFalseAlarm]);
 }

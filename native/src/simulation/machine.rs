@@ -145,14 +145,16 @@ impl Machine {
         let kind = world.below(100);
         self.chain = mix(self.chain, self.at.number);
         match kind {
-            0..=44 => self.write(world),
+            0..=36 => self.write(world),
+            37..=44 => self.read_disk(world),
             45..=54 => {
                 self.check_disks(world);
                 if self.chain.is_multiple_of(5) {
                     self.disks.back_up();
                 }
                 let had_flush = self.disks.has_buffered_flush();
-                self.disks.act(self.chain, &mut self.expected_disks);
+                self.disks
+                    .act(self.chain, &self.ram, &mut self.expected_disks);
                 let is_first_flush = self.disks.has_buffered_flush() && !had_flush;
                 if is_first_flush && world.compare == Some(Flush::Strict) {
                     world.oracle.borrow_mut().log_strict_flush(self.at);
@@ -203,6 +205,23 @@ impl Machine {
         }
     }
 
+    /// Reads blocks of a disk into random pages.
+    fn read_disk(&mut self, world: &World) {
+        for block in self.disks.read_blocks().chunks(PAGE_BYTES) {
+            let page = world.below(world.pages);
+            if !world.oracle.borrow().planted.contains(&page) {
+                self.ram[page * PAGE_BYTES..][..PAGE_BYTES].copy_from_slice(block);
+                self.mark_dirty(page);
+            }
+        }
+    }
+
+    fn mark_dirty(&mut self, page: usize) {
+        if self.steps_until_armed == 0 {
+            self.dirty.insert(page..page + 1);
+        }
+    }
+
     /// Writes to RAM with a mix of hot pages, full-page writes and zeroing.
     fn write(&mut self, world: &World) {
         let chain = self.chain;
@@ -232,9 +251,7 @@ impl Machine {
         if bytes >= 8 && value == 2 {
             target[..8].copy_from_slice(&chain.to_le_bytes());
         }
-        if self.steps_until_armed == 0 {
-            self.dirty.insert(page..page + 1);
-        }
+        self.mark_dirty(page);
     }
 
     /// Sends a packet unless the queue is full.

@@ -290,6 +290,16 @@ impl Transport for SimulatedTransport {
             .is_some_and(|write_buffer| !write_buffer.is_empty())
     }
 
+    fn wait_readable(&mut self, timeout: Duration) -> io::Result<()> {
+        (self.world.network.borrow_mut()).deliver(
+            self.connection,
+            1 - self.writes,
+            self.world.below(400),
+        );
+        self.world.pass(timeout.min(Duration::from_micros(50)));
+        Ok(())
+    }
+
     fn wait_writable(&mut self, timeout: Duration) -> io::Result<()> {
         let mut network = self.world.network.borrow_mut();
         let before = network.connections[self.connection].pipes[self.writes]

@@ -37,6 +37,7 @@ use crate::spec::{DriveChange, Peer, Spec};
 use crate::support::alive::Alive;
 use crate::support::fault::{Fault, rarely};
 use crate::wire::Fingerprint;
+use crate::wire::references::Key;
 
 /// The ports of a simulated engine.
 pub(super) struct Simulated {
@@ -108,6 +109,11 @@ impl Ports for Simulated {
 
     fn has_memory(&self, _: usize) -> bool {
         self.world.fault_free.get() || !self.world.one_in(8)
+    }
+
+    fn reference_key(&self) -> Option<Key> {
+        (self.world.has_references.get())
+            .then(|| self.world.with_rng(|rng| rng.u128(..).to_le_bytes()))
     }
 
     fn scrub_pace(&self) -> ScrubPace {
@@ -236,6 +242,7 @@ impl Node {
                 scattered_pages: 2,
                 growth_step_bytes: if world.lacks_memory { 64 } else { 1 << 30 },
                 bulk_bytes: BULK_BYTES,
+                window_blocks: 5,
             },
             shared_status,
             events: mock_control.events(),
@@ -352,13 +359,18 @@ impl Node {
             .is_some_and(|machine| machine.borrow().is_storing_epoch())
     }
 
-    /// Reports a delta base mismatch. The secondary rejects such a delta, but the primary must never send one.
+    pub(super) fn last_error(&self) -> Option<String> {
+        self.engine.shared_status.snapshot().last_error
+    }
+
+    /// Reports a wrong delta base or reference. The secondary rejects it, but the primary must never send one.
     fn check_bases(&self) {
-        let error = self.engine.shared_status.snapshot().last_error;
-        if let Some(message) =
-            error.filter(|error| error.contains("does not match the peer's delta base"))
-        {
-            let mut oracle = self.world.oracle.borrow_mut();
+        let mut oracle = self.world.oracle.borrow_mut();
+        let is_wrong = |error: &String| {
+            error.contains("does not match the peer's delta base")
+                || (error.contains("reference") && oracle.planted.is_empty())
+        };
+        if let Some(message) = self.last_error().filter(is_wrong) {
             oracle.violated(Invariant::Soundness, message);
         }
     }

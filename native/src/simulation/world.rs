@@ -56,6 +56,8 @@ pub(super) struct World {
     pub(super) fault_free: Cell<bool>,
     /// The clock makes no jump that could time a link out.
     pub(super) has_steady_clock: Cell<bool>,
+    /// The secondaries offer references.
+    pub(super) has_references: Cell<bool>,
     /// Whether to print a trace.
     pub(super) traced: bool,
 }
@@ -96,6 +98,7 @@ impl World {
             lacks_memory: seed % 7 == 5,
             fault_free: Cell::new(false),
             has_steady_clock: Cell::new(false),
+            has_references: Cell::new(seed % 11 != 10),
             traced,
         })
     }

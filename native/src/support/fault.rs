@@ -82,6 +82,14 @@ pub(crate) enum Fault {
     KeepOldDigests,
     /// Take a page of the checkpoint for an unchanged neighbour.
     DigestDirtyNeighbours,
+    /// Refer to the former contents of a page of the checkpoint.
+    ReferToChangedPages,
+    /// Refer to blocks that have left the window.
+    ReferToReplacedBlocks,
+    /// Take the result of a late read for the blocks that have replaced it in the window.
+    FillReplacedBlocks,
+    /// Combine the first two of these faults with a secondary that verifies no reference.
+    TrustReferences,
     /// Do not record writes in the dirty bitmap.
     #[cfg(test)]
     SkipDirtyBitmap,

@@ -3,8 +3,10 @@
 //! ```text
 //! entry*
 //! entry  kind u8, disk u8, 0 u16, length u32, offset u64, then length bytes if kind is 1
-//! kind   1 data, 2 write zeroes, 3 write zeroes with unmap, 4 flush (offset and length 0), 5 discard
+//! kind   1 data, 2 write zeroes, 3 write zeroes with unmap, 4 flush (offset and length 0), 5 discard, 6 data with references
 //! ```
+//! An entry of kind 6 has one item for each block of 4 KiB: a [`Reference`], or the source `0xffffffff` and the block.
+//!
 //! The encoder splits long data and zero ranges into several entries. Before protocol version 13, it sends a discard as
 //! kind 3.
 
@@ -14,7 +16,9 @@ use bytes::Bytes;
 use thiserror::Error;
 
 use super::cursor::Cursor;
-use super::limits::DISK_WRITES_PER_FRAME;
+use super::limits::{DISK_WRITES_PER_FRAME, PAGE_BYTES};
+use super::references::{Reference, ReferenceError};
+use super::resolver::{NO_SOURCE, Resolver};
 use crate::disk::{Buffer, Content, Writes};
 
 /// Size of an entry without its data, in bytes.
@@ -25,6 +29,7 @@ const ZEROES: u8 = 2;
 const UNMAPPED: u8 = 3;
 const FLUSH: u8 = 4;
 const DISCARD: u8 = 5;
+const REFERENCES: u8 = 6;
 /// The first protocol version that has [`DISCARD`].
 const DISCARD_PROTOCOL: u16 = 13;
 
@@ -40,6 +45,9 @@ pub enum DiskWritesError {
         /// The received kind.
         found: u8,
     },
+    /// A reference cannot be resolved.
+    #[error(transparent)]
+    Reference(#[from] ReferenceError),
     /// The guest has no such disk.
     #[error("write refers to disk {found}, which the guest does not have")]
     Disk {
@@ -72,17 +80,38 @@ impl EncodedEntry {
     pub(super) fn parts(&self) -> [&[u8]; 2] {
         [&self.header, &self.data]
     }
+
+    /// Replaces the blocks of a write for which `refer` returns a reference.
+    pub(super) fn refer(&mut self, refer: impl FnOnce(&Bytes) -> Vec<Option<Reference>>) {
+        let (blocks @ [_, ..], []) = self.data.as_chunks::<PAGE_BYTES>() else {
+            return;
+        };
+        let references = refer(&self.data);
+        if references.iter().all(Option::is_none) {
+            return;
+        }
+        let mut items = Vec::new();
+        for (block, reference) in blocks.iter().zip(references) {
+            if let Some(reference) = reference {
+                reference.encode(&mut items);
+            } else {
+                items.extend_from_slice(&NO_SOURCE.to_le_bytes());
+                items.extend_from_slice(block);
+            }
+        }
+        (self.header[0], self.data) = (REFERENCES, items.into());
+    }
 }
 
 /// Encodes `writes` for version `protocol` and calls `send` with the entries of each payload.
 ///
 /// # Panics
 /// If the guest has more than 256 disks.
-pub(super) fn encode(writes: &Writes, protocol: u16, mut send: impl FnMut(&[EncodedEntry])) {
+pub(super) fn encode(writes: &Writes, protocol: u16, mut send: impl FnMut(&mut [EncodedEntry])) {
     let (mut payload, mut payload_bytes) = (Vec::new(), 0);
     let mut entry = |kind, disk: usize, range: Range<u64>, data: Bytes| {
         if payload_bytes + ENTRY_BYTES + data.len() > DISK_WRITES_PER_FRAME {
-            send(&payload);
+            send(&mut payload);
             payload.clear();
             payload_bytes = 0;
         }
@@ -130,7 +159,7 @@ pub(super) fn encode(writes: &Writes, protocol: u16, mut send: impl FnMut(&[Enco
         }
     }
     if !payload.is_empty() {
-        send(&payload);
+        send(&mut payload);
     }
 }
 
@@ -148,6 +177,18 @@ pub(crate) fn encode_contiguous(writes: &Writes, mut send: impl FnMut(&[u8])) {
 /// # Errors
 /// [`DiskWritesError`] if the payload is malformed. `writes` may then contain part of it.
 pub fn decode(payload: &[u8], disks: &[u64], writes: &mut Writes) -> Result<(), DiskWritesError> {
+    decode_with(payload, disks, writes, None)
+}
+
+/// Like [`decode`]. Only a `resolver` admits references.
+pub(super) fn decode_with(
+    payload: &[u8],
+    disks: &[u64],
+    writes: &mut Writes,
+    mut resolver: Option<Resolver<'_>>,
+) -> Result<(), DiskWritesError> {
+    // References must not let one frame take more memory than its data would.
+    let mut referenced_bytes = 0;
     let mut cursor = Cursor::new(payload);
     while !cursor.rest().is_empty() {
         let entry = Entry::decode(&mut cursor).ok_or(DiskWritesError::Truncated)?;
@@ -165,6 +206,21 @@ pub fn decode(payload: &[u8], disks: &[u64], writes: &mut Writes) -> Result<(), 
                 let mut own = Buffer::for_write(data.len());
                 own.copy_from_slice(data);
                 writes.write(disk, range.start, Bytes::from_owner(own));
+            }
+            REFERENCES => {
+                let length = entry.length as usize;
+                referenced_bytes += length;
+                let is_valid =
+                    length.is_multiple_of(PAGE_BYTES) && referenced_bytes <= DISK_WRITES_PER_FRAME;
+                let resolver = resolver
+                    .as_mut()
+                    .filter(|_| is_valid)
+                    .ok_or(ReferenceError::Invalid)?;
+                writes.write(
+                    disk,
+                    range.start,
+                    resolver.write(&mut cursor, length / PAGE_BYTES)?,
+                );
             }
             ZEROES | UNMAPPED => writes.zero(disk, range, entry.kind == UNMAPPED),
             DISCARD => writes.put(disk, range, Content::Discarded),

@@ -123,6 +123,16 @@ pub enum FrameKind {
     ScrubRequest = 60,
     /// Secondary: those digests, after it has applied all earlier transactions.
     ScrubDigests = 61,
+    /// Secondary: allows references on this connection, after its first transaction.
+    ReferenceKey = 62,
+    /// Primary: pages of the transaction that equal blocks which the secondary has.
+    References = 63,
+    /// Primary: blocks for the window, from disk writes of the open epoch.
+    Blocks = 64,
+    /// Primary: asks the secondary to read blocks from its disk replica into the window.
+    ReadRequest = 65,
+    /// Secondary: the digests of those blocks. The epoch field is the number of the first one.
+    ReadDigests = 66,
 }
 
 impl FrameKind {
@@ -133,6 +143,7 @@ impl FrameKind {
             Self::Begin
                 | Self::Pages
                 | Self::Deltas
+                | Self::References
                 | Self::DeviceState
                 | Self::DeviceDelta
                 | Self::DiskWrites
@@ -152,6 +163,7 @@ impl FrameKind {
                 | Self::DeviceDelta
                 | Self::DiskWrites
                 | Self::DiskCopy
+                | Self::Blocks
                 | Self::Outputs
         )
     }
@@ -207,6 +219,11 @@ impl FrameKind {
             53 => Self::Unmatched,
             60 => Self::ScrubRequest,
             61 => Self::ScrubDigests,
+            62 => Self::ReferenceKey,
+            63 => Self::References,
+            64 => Self::Blocks,
+            65 => Self::ReadRequest,
+            66 => Self::ReadDigests,
             _ => return None,
         })
     }

@@ -11,6 +11,7 @@ use uuid::Uuid;
 
 use super::frame::Header;
 use super::limits::{HEADER_BYTES, PAGE_BYTES, PROTOCOL_MAX, PROTOCOL_MIN};
+use super::references::{BlockHasher, Offer, ReadRequest, Reference, short_digest};
 use super::*;
 use crate::disk::{ChangeRecord, ChunkSet, Identity, ReplicaBitmap, WriteBuffer, Writes};
 
@@ -149,8 +150,47 @@ fn connection() -> Vec<u8> {
         &scrub::encode_request(&(5..7)),
     );
     encoder.control(ControlKind::ScrubDigests, 7, 0, &scrub::digest(first));
+    add_version_15(&mut encoder, first, &opening);
     wire.extend(written(&mut outgoing, &[]));
     wire
+}
+
+fn add_version_15(
+    encoder: &mut Encoder<'_>,
+    first: &[u8; PAGE_BYTES],
+    opening: &TransactionHeader,
+) {
+    let offer = Offer {
+        key: [9; 16],
+        window_blocks: 4,
+    };
+    let (digest, read) = (
+        BlockHasher::new(offer.key).digest(first),
+        ReadRequest {
+            disk: 1,
+            blocks: 2,
+            offset: 512,
+        },
+    );
+    encoder.control(ControlKind::ReferenceKey, 7, 0, &offer.encode());
+    encoder.blocks(7, [(digest, first.to_vec().into())].into_iter());
+    encoder.control(ControlKind::ReadRequest, 7, 0, &read.encode());
+    encoder.control(ControlKind::ReadDigests, 7, 1, &short_digest(&digest));
+    encoder.begin(7, 43, opening);
+    let (reference, mut batch) = (Some(Reference { source: 16, digest }), PageBatch::default());
+    batch.restart();
+    batch.add(5, 0, first, Known::Nothing, || reference);
+    batch.seal(
+        &[],
+        Format {
+            codec: None,
+            has_checksums: true,
+        },
+    );
+    encoder.batch(&batch, &[]);
+    let mut two_blocks = Writes::new(DISKS.len());
+    two_blocks.write(1, 0, first.repeat(2).into());
+    encoder.disk_writes_with(&two_blocks, |_| vec![None, reference]);
 }
 
 fn changes() -> Vec<u8> {

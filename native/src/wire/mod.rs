@@ -22,7 +22,7 @@
 //!    │                                                       │  DiskStored for each epoch with writes
 //!    │ ────────────────────────────────────────────────────▶ │
 //!    │                                                       │
-//!    │ Begin, (Pages or Deltas)*,                            │
+//!    │ Begin, (Pages, Deltas or References)*,                │
 //!    │ (DeviceState+ or DeviceDelta),                        │  staged until Commit
 //!    │ DiskWrites*, Outputs*, Commit                         │  has been verified
 //!    │ ────────────────────────────────────────────────────▶ │
@@ -33,6 +33,9 @@
 //!    │ DiskChanges*               the change record          │
 //!    │ Addresses*                 the guest's MAC addresses  │
 //!    │ ScrubRequest / ScrubDigests  comparison of RAM        │
+//!    │              ReferenceKey  allows references          │
+//!    │ Blocks*                    early disk writes          │
+//!    │ ReadRequest / ReadDigests  the guest's disk reads     │
 //!    │ Handover / HandoverAck     planned switchover         │
 //!    │ End / EndAck               the guest powered off      │
 //!    │              OutdateNotice the replica is outdated    │
@@ -45,7 +48,7 @@
 //! other connections or engine instances. Any violation closes the connection and changes nothing (invariant I4).
 //!
 //! TLS 1.3 (`link/secure`) encrypts and authenticates the connection unless the user selects plain TCP. The checksums detect
-//! corruption but provide no security.
+//! corruption but provide no security. TLS detects corruption too, so bulk payloads have no checksum under TLS.
 //!
 //! `Deltas` and `DeviceDelta` refer only to data committed on the same connection, so a new connection has no delta bases.
 //! Each delta carries the hash of its base, which the secondary verifies before the ack. Bulk payloads may be compressed
@@ -83,6 +86,7 @@
 //! | 12 | version negotiation; only the guest-visible part of the fingerprint must match; `DefinitionRequest`, `Definition`, `BootFileRequest`, `BootFile` (`link/transfer.rs`) |
 //! | 13 | discard entries in `DiskWrites`; `DriveChange`, `DriveChangeResult`, `DriveChangeCommit`, `DriveChangeCancel` (`role/primary/drive_change.rs`); `DiskChanges` (`disk/changes/record.rs`); `Follow`, `Candidate`, `Matched`, `Unmatched` (`compare.rs`); the machine may have a TPM |
 //! | 14 | `Addresses` (`addresses.rs`); `ScrubRequest`, `ScrubDigests` (`scrub.rs`); several `Deltas` frames, also between `Pages` frames (`page_batch.rs`) |
+//! | 15 | `ReferenceKey`, `References`, `Blocks`, `ReadRequest`, `ReadDigests` and references in `DiskWrites` (`references.rs`); under TLS, a payload checksum of 0 means none |
 
 pub mod addresses;
 pub mod compare;
@@ -107,11 +111,14 @@ pub mod pages;
 mod patch;
 mod payload;
 pub mod reader;
+pub mod references;
+mod resolver;
 pub mod scrub;
 pub mod session;
 mod tally;
 pub mod transaction;
 pub mod transaction_header;
+mod window;
 
 #[cfg(test)]
 mod golden;
@@ -131,11 +138,13 @@ pub use hello::{
 pub use negotiation::{NoCommonVersion, negotiate};
 pub use outgoing::{Outgoing, Progress};
 pub use outputs::{OutputsError, Packets};
-pub use page_batch::{Known, PageBatch};
+pub use page_batch::{Added, Format, Known, PageBatch};
 pub use pages::{Content, PageRun, PageRuns, PagesError};
 pub use reader::{Filled, FrameReader};
+pub use resolver::Sources;
 pub use session::{Nonce, session};
 pub use transaction::{
     Acknowledgement, Assembler, Committed, CompleteTransaction, DeviceState, Step, Violation,
 };
 pub use transaction_header::TransactionHeader;
+pub use window::{Numbering, Window};

@@ -1,5 +1,5 @@
-//! Some pages of a transaction, as the payloads of one `Pages` frame and one `Deltas` frame. A batch does not depend on the
-//! connection, so any thread can encode it.
+//! Some pages of a transaction, as the payloads of one `Pages`, one `Deltas` and one `References` frame. A batch does not
+//! depend on the connection, so any thread can encode it.
 
 use super::compression::{Codec, PayloadCompressor};
 use super::deltas::{Base, DeltaFrame, Difference};
@@ -8,6 +8,7 @@ use super::limits::{PAGE_BYTES, PATCH_MAX_BLOCKS};
 use super::page_frame::PageFrame;
 use super::pages::is_zero;
 use super::payload::Payload;
+use super::references::{PAGE_REFERENCE_BYTES, Reference};
 
 /// What is known about the secondary's version of a page.
 #[derive(Debug, Clone, Copy)]
@@ -23,6 +24,24 @@ pub enum Known<'a> {
         /// One bit for each block, lowest first.
         changed: u16,
     },
+}
+
+/// How a page has joined a batch.
+#[derive(Debug, Clone, Copy)]
+pub struct Added {
+    /// Its encoded size.
+    pub bytes: usize,
+    /// It is neither zero nor a delta.
+    pub is_new: bool,
+}
+
+/// How the payloads of a batch are sealed.
+#[derive(Debug, Clone, Copy)]
+pub struct Format {
+    /// The codec, or `None` for no compression.
+    pub codec: Option<Codec>,
+    /// See [`SendState::set_checksums`](super::SendState::set_checksums).
+    pub has_checksums: bool,
 }
 
 /// The form in which a payload is sent.
@@ -45,6 +64,7 @@ struct Plain {
     table: Vec<u8>,
     whole: PageFrame,
     deltas: DeltaFrame,
+    references: Vec<u8>,
 }
 
 impl Plain {
@@ -53,7 +73,9 @@ impl Plain {
         let whole =
             (self.whole.pages() > 0).then_some((FrameKind::Pages, Payload { head, body, ranges }));
         let deltas = (self.deltas.payload()).map(|it| (FrameKind::Deltas, Payload::contiguous(it)));
-        whole.into_iter().chain(deltas)
+        let references = (!self.references.is_empty())
+            .then(|| (FrameKind::References, Payload::contiguous(&self.references)));
+        whole.into_iter().chain(deltas).chain(references)
     }
 }
 
@@ -61,7 +83,7 @@ impl Plain {
 #[derive(Debug, Default)]
 pub struct PageBatch {
     plain: Plain,
-    seals: [Seal; 2],
+    seals: [Seal; 3],
     compressor: PayloadCompressor,
 }
 
@@ -71,9 +93,10 @@ impl PageBatch {
         self.plain.table.resize(4, 0);
         self.plain.whole.restart();
         self.plain.deltas.restart();
+        self.plain.references.clear();
     }
 
-    /// Adds the page at `offset` in the body, and returns its encoded size. The page numbers must ascend.
+    /// Adds the page at `offset` in the body. The page numbers must ascend. `refer` is asked for a page that would be sent whole.
     ///
     /// # Panics
     /// If the batch is full.
@@ -83,12 +106,14 @@ impl PageBatch {
         offset: usize,
         contents: &[u8; PAGE_BYTES],
         known: Known<'_>,
-    ) -> usize {
+        refer: impl FnOnce() -> Option<Reference>,
+    ) -> Added {
         let (
             Plain {
                 table,
                 whole,
                 deltas,
+                references,
             },
             zero,
         ) = (&mut self.plain, is_zero(contents));
@@ -104,28 +129,36 @@ impl PageBatch {
             }
             _ => false,
         };
-        if is_delta {
-            return size(deltas) - before;
-        }
-        assert!(whole.add(table, page, offset, zero), "the batch is full");
-        if zero { 0 } else { PAGE_BYTES }
+        let is_new = !is_delta && !zero;
+        let bytes = if is_delta {
+            size(deltas) - before
+        } else if let Some(reference) = is_new.then(refer).flatten() {
+            references.extend_from_slice(&page.to_le_bytes());
+            reference.encode(references);
+            PAGE_REFERENCE_BYTES
+        } else {
+            assert!(whole.add(table, page, offset, zero), "the batch is full");
+            if zero { 0 } else { PAGE_BYTES }
+        };
+        Added { bytes, is_new }
     }
 
     /// Compresses the payloads and computes their checksums. No page may follow.
-    pub fn seal(&mut self, body: &[u8], codec: Option<Codec>) {
+    pub fn seal(&mut self, body: &[u8], format: Format) {
         let Plain { table, whole, .. } = &mut self.plain;
         whole.close_run(table);
         table[..4].copy_from_slice(&whole.runs().to_le_bytes());
-        self.compressor.choose(codec);
-        for ((_, plain), seal) in self.plain.payloads(body).zip(&mut self.seals) {
+        self.compressor.choose(format.codec);
+        for ((kind, plain), seal) in self.plain.payloads(body).zip(&mut self.seals) {
             seal.codec = None;
-            if self.compressor.wants(plain.bytes())
+            if kind.may_be_compressed()
+                && self.compressor.wants(plain.bytes())
                 && let Some((codec, payload)) = self.compressor.compress_parts(plain.parts())
             {
                 seal.codec = Some(codec);
                 payload.clone_into(&mut seal.compressed);
             }
-            seal.checksum = seal.payload(plain).checksum();
+            seal.checksum = seal.payload(plain).checksum(format.has_checksums);
         }
     }
 
@@ -138,6 +171,7 @@ impl PageBatch {
     }
 
     pub(super) fn pages(&self) -> u64 {
-        self.plain.whole.pages() + u64::from(self.plain.deltas.count())
+        let references = (self.plain.references.len() / PAGE_REFERENCE_BYTES) as u64;
+        self.plain.whole.pages() + u64::from(self.plain.deltas.count()) + references
     }
 }

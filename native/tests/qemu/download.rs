@@ -11,7 +11,7 @@ use rustix::io::ioctl_fionread;
 use serde_json::{Value, json};
 
 use crate::common::client::connect;
-use crate::common::engine::{Engine, behind_proxy, spec};
+use crate::common::engine::{Engine, behind_proxy, pc_spec, spec};
 use crate::common::pair::Pair;
 use crate::common::proxy::Proxy;
 use crate::common::shell::{add_to_cmdline, on_host, run};
@@ -96,7 +96,7 @@ fn virtio_download_survives_a_failover_and_a_switchover() {
 fn e1000_download_survives_a_failover_and_a_switchover() {
     in_guest_lab(|lab| {
         download_survives(lab, |node| {
-            let mut spec = spec(lab, node);
+            let mut spec = pc_spec(lab, node);
             spec["machine"]["interfaces"][0]["model"] = json!("e1000");
             spec
         });

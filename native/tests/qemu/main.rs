@@ -6,6 +6,7 @@ mod common;
 
 mod aborted_save;
 mod backup;
+mod bulk_io;
 mod buses;
 mod capture_allocation;
 mod compare;

@@ -12,6 +12,7 @@ use kemari_engine::release::Device;
 use kemari_engine::role::{BufferSizes, Ports};
 use kemari_engine::spec::Spec;
 use kemari_engine::wire::Fingerprint;
+use kemari_engine::wire::references::Key;
 
 use super::guest::MockGuest;
 use super::{ManualClock, MockRam, NoStandby, OneShotListener, STATE_MAX_BYTES, Wire};
@@ -109,6 +110,10 @@ impl<T: Device, D: Dial<Wire>> Ports for MockPorts<T, D> {
     /// The digests fit, and a larger staging area does not.
     fn has_spare_memory(&self, bytes: usize) -> bool {
         bytes < 16 << 10
+    }
+
+    fn reference_key(&self) -> Option<Key> {
+        Some(super::REFERENCE_KEY)
     }
 
     fn has_memory(&self, _: usize) -> bool {

@@ -35,6 +35,9 @@ use uuid::Uuid;
 pub use self::guest::{GuestModel, MockGuest, SaveFailure};
 pub use self::host::MockPorts;
 
+/// A fixed key lets a seed contain valid references.
+pub const REFERENCE_KEY: [u8; 16] = [0x5a; 16];
+
 /// Pages of the guest.
 pub const PAGES: usize = 32;
 /// Maximum device state size for a test restore.
@@ -261,6 +264,7 @@ where
             scattered_pages: 2,
             pre_copy_pages: 2,
             bulk_bytes: 64,
+            window_blocks: 3,
         },
         shared_status: SharedStatus::new(first_status(&spec, id, &platform, 1), Alive::default()),
         events: EventSender::discarding().expect("create the event sender"),

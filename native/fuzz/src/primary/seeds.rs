@@ -1,5 +1,6 @@
 //! The seed corpus of the `primary` target.
 
+use kemari_engine::wire::references::Offer;
 use kemari_engine::wire::{FrameKind, Refuse, RefuseCode, ReplicaHeld, TrialResult, Welcome};
 use uuid::Uuid;
 
@@ -7,6 +8,8 @@ use super::{
     BURST, DEMOTE, ENTER_SOLO, FAIL_SAVE, INBOUND_PACKET, NEXT_EPOCH, PASS, POWER_OFF, THROTTLE,
     WRITE,
 };
+
+use crate::ports::REFERENCE_KEY;
 
 /// A secondary's reply to `Hello`.
 fn welcome(replica: Option<ReplicaHeld>) -> Vec<u8> {
@@ -40,8 +43,8 @@ fn tried(failure: Option<&str>) -> Vec<u8> {
     )
 }
 
-/// In order: switchover, power-off, outdated replica, failed test restore, reconnect, staging overflow, premature ack and
-/// failed saves.
+/// In order: switchover, power-off, outdated replica, failed test restore, reconnect, staging overflow, premature ack,
+/// failed saves and references.
 pub fn seeds() -> Vec<Vec<u8>> {
     let inbound = |kind| input(kind, &[]);
     let ack = || inbound(FrameKind::Ack);
@@ -70,6 +73,20 @@ pub fn seeds() -> Vec<Vec<u8>> {
         ack(),
         inbound(FrameKind::HandoverAck),
         inbound(FrameKind::Heartbeat),
+    ];
+    let offer = Offer {
+        key: REFERENCE_KEY,
+        window_blocks: 3,
+    };
+
+    let referring = [
+        replica(),
+        input(FrameKind::ReferenceKey, &offer.encode()),
+        input(FrameKind::ReadDigests, &[7; 16]),
+        event(BURST, 3),
+        epoch(),
+        event(BURST, 3),
+        epoch(),
     ];
     let ended = [
         replica(),
@@ -152,6 +169,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         large.concat(),
         premature_ack.concat(),
         save_failure.concat(),
+        referring.concat(),
     ]
     .into()
 }

@@ -1,9 +1,10 @@
 //! Encodes one batch of pages. A lane only reads what the lanes share, so several can run at once.
 
-use crate::checkpoint::DeltaCache;
 use crate::checkpoint::block_digests::{BlockDigests, PageDigests};
+use crate::checkpoint::{DeltaCache, ReferenceIndex};
 use crate::limits::PAGE_BYTES;
-use crate::wire::{Codec, Known, PageBatch};
+use crate::wire::references::Digest;
+use crate::wire::{Added, Format, Known, PageBatch};
 
 /// The CPU time for a page on both nodes, expressed in bytes on the link.
 const PAGE_COST: usize = 512;
@@ -16,14 +17,22 @@ pub(super) struct Input<'a> {
     pub(super) digests: Option<&'a BlockDigests>,
     /// Every page gets digests. Otherwise only a page that gains from its digests keeps them.
     pub(super) creates_digests: bool,
-    pub(super) codec: Option<Codec>,
+    pub(super) references: Option<&'a ReferenceIndex>,
+    pub(super) format: Format,
 }
 
 /// What the encoding of one page has shown.
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each flag feeds its own estimate"
+)]
 #[derive(Debug)]
 pub(super) struct Outcome {
     pub(super) page: usize,
     pub(super) digests: Option<PageDigests>,
+    /// Set if later references can name the page.
+    pub(super) source_digest: Option<Digest>,
+    pub(super) is_reference: bool,
     pub(super) is_cached: bool,
     /// Its digests have made it smaller.
     pub(super) has_gained: bool,
@@ -54,16 +63,24 @@ impl Lane {
                 (None, Some(table), Some(digests)) => table.compare(page, digests),
                 _ => Known::Nothing,
             };
-            let bytes = self.batch.add(page as u64, offset, contents, known);
+            let mut source_digest = None;
+            let refer = || {
+                let index = input.references?;
+                index.find(*source_digest.insert(index.hasher().digest(contents)))
+            };
+            let Added { bytes, is_new } =
+                self.batch.add(page as u64, offset, contents, known, refer);
             self.outcomes.push(Outcome {
                 page,
-                digests: digests.filter(|_| input.creates_digests || bytes < PAGE_BYTES),
-                has_wasted: matches!(known, Known::Blocks { .. }) && bytes == PAGE_BYTES,
+                digests: digests.filter(|_| input.creates_digests || !is_new),
+                source_digest,
+                is_reference: is_new && bytes < PAGE_BYTES,
+                has_wasted: matches!(known, Known::Blocks { .. }) && is_new,
                 is_cached: base.is_some(),
-                has_gained: base.is_none() && (1..PAGE_BYTES).contains(&bytes),
+                has_gained: base.is_none() && !is_new && bytes > 0,
                 cost: PAGE_COST + bytes,
             });
         }
-        self.batch.seal(input.body, input.codec);
+        self.batch.seal(input.body, input.format);
     }
 }

@@ -4,7 +4,8 @@
 //! |---|---|
 //! | Is in the delta cache | Its changed words |
 //! | Has block digests | Its changed blocks |
-//! | Has neither | A whole page |
+//! | Has neither, and equals a block that the secondary has | A reference |
+//! | Is none of these | A whole page |
 //!
 //! The digests change while a checkpoint is encoded. That is safe, because a failed transaction closes the connection, and each
 //! connection starts without bases.
@@ -22,13 +23,13 @@ use rayon::{ThreadPool, ThreadPoolBuilder};
 use self::lane::{Input, Lane};
 use self::neighbours::Neighbours;
 use super::block_digests::{BlockDigests, PageDigests};
-use super::{DeltaCache, Staging};
+use super::{DeltaCache, ReferenceIndex, Staging};
 use crate::guest::Ram;
 use crate::limits::Sizes;
 use crate::support::fault::{Fault, is_injected};
 use crate::support::page_set::PageSet;
 use crate::sys::affinity;
-use crate::wire::{Codec, PageBatch};
+use crate::wire::{Format, PageBatch};
 
 /// A checkpoint with fewer batches wakes no worker.
 const PARALLEL_MIN_BATCHES: usize = 4;
@@ -46,6 +47,8 @@ pub struct NewPages {
     pub cost: usize,
     /// The estimated cost of all pages, in the same unit.
     pub total_cost: usize,
+    /// The pages that were sent as references.
+    pub references: usize,
 }
 
 /// Owns the delta bases and the encoding workers.
@@ -57,6 +60,8 @@ pub struct PageEncoder {
     /// `None` until a checkpoint needs digests.
     digests: Option<BlockDigests>,
     neighbours: Neighbours,
+    /// `None` unless the secondary allows references on this connection.
+    pub references: Option<ReferenceIndex>,
     /// The checkpoints that still create no digests.
     resting: usize,
     pages: Vec<(usize, usize)>,
@@ -76,6 +81,7 @@ impl PageEncoder {
             digests: None,
             resting: 0,
             neighbours: Neighbours::default(),
+            references: None,
             pages: Vec::new(),
             lanes: Default::default(),
             workers,
@@ -86,6 +92,11 @@ impl PageEncoder {
     /// The delta cache.
     pub fn cache(&self) -> &DeltaCache {
         &self.cache
+    }
+
+    /// Whether the host has CPUs for further threads.
+    pub fn has_workers(&self) -> bool {
+        self.workers > 0
     }
 
     /// Adds the staged checkpoint to the delta cache.
@@ -108,6 +119,9 @@ impl PageEncoder {
     /// Forgets the base of `page`, so that it is sent whole.
     pub fn forget_page(&mut self, page: usize) {
         self.cache.forget_page(page as u64);
+        if let Some(index) = &mut self.references {
+            index.forget_page(page);
+        }
         if let Some(digests) = &mut self.digests {
             digests.set(page, None);
         }
@@ -125,7 +139,7 @@ impl PageEncoder {
     pub fn encode(
         &mut self,
         staging: &Staging,
-        codec: Option<Codec>,
+        format: Format,
         creates_digests: bool,
         mut send: impl FnMut(&PageBatch),
     ) -> NewPages {
@@ -145,7 +159,8 @@ impl PageEncoder {
                 cache,
                 digests,
                 creates_digests,
-                codec,
+                references: self.references.as_ref(),
+                format,
             };
             filling.resize_with(filling.len().max(width), Lane::default);
             let filled = if let Some(pool) = pool {
@@ -173,6 +188,10 @@ impl PageEncoder {
             };
             for outcome in filled.iter().flat_map(|lane| &lane.outcomes) {
                 new.total_cost += outcome.cost;
+                new.references += usize::from(outcome.is_reference);
+                if let Some((index, digest)) = self.references.as_mut().zip(outcome.source_digest) {
+                    index.set_page(outcome.page, &digest);
+                }
                 wasted += usize::from(outcome.has_wasted);
                 gains += usize::from(outcome.has_gained);
                 if !outcome.is_cached {
@@ -203,6 +222,12 @@ impl PageEncoder {
     pub fn prepare(&mut self, staging: &Staging, has_room: impl FnOnce(usize) -> bool) -> bool {
         self.pages.clear();
         self.pages.extend(staging.staged_pages());
+        // A lane must not refer to the old contents of a page that another lane is encoding.
+        if let Some(index) = &mut self.references {
+            for (page, _) in &self.pages {
+                index.forget_page(*page);
+            }
+        }
         if let Some(digests) = &mut self.digests {
             self.neighbours.store(digests);
         }

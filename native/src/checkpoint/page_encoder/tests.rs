@@ -5,7 +5,7 @@ use crate::checkpoint::staging::each_run;
 use crate::limits::PAGE_BYTES;
 use crate::sys::memory::{MemoryFile, SharedMapping};
 use crate::wire::{
-    Assembler, Content, FrameReader, Outgoing, SendState, TransactionHeader, page_hash,
+    Assembler, Codec, Content, FrameReader, Outgoing, SendState, TransactionHeader, page_hash,
 };
 
 const PAGES: usize = 4096;
@@ -68,7 +68,11 @@ impl Pair {
         let mut frames = state.encoder(&mut outgoing);
         frames.begin(1, 1, &TransactionHeader::default());
         let creates_digests = self.encoder.prepare(&self.staging, |_| self.has_room);
-        (self.encoder).encode(&self.staging, codec, creates_digests, |batch| {
+        let format = Format {
+            codec,
+            has_checksums: true,
+        };
+        (self.encoder).encode(&self.staging, format, creates_digests, |batch| {
             frames.batch(batch, body);
         });
         frames.device_state(body, 0..1, None);

@@ -7,8 +7,12 @@ use std::time::Duration;
 
 use super::Disks;
 use crate::disk::backend::writeback_error::WritebackError;
+use crate::disk::frontend::bulk_log::DiskRead;
 use crate::disk::replication::bitmap::Bitmap;
-use crate::disk::replication::copies::{DiskReplicas, Identity, ReplicaBitmap, Rest, Stored};
+use crate::disk::replication::copies::{
+    DiskReplicas, Identity, ReadDone, ReplicaBitmap, Rest, Stored,
+};
+use crate::disk::replication::reading::Readers;
 use crate::disk::replication::receiving::Receiver;
 use crate::disk::replication::sending::{Sender, marked};
 use crate::disk::writeback::writes::Writes;
@@ -21,6 +25,7 @@ pub(super) struct Replication {
     /// A reader thread that is stopping. The next reader joins it, so a hung disk does not block the caller.
     former: Option<JoinHandle<()>>,
     receiving: Option<Receiver>,
+    readers: Option<Readers>,
     /// The error from starting a sender or receiver.
     failure: Option<io::Error>,
 }
@@ -64,6 +69,7 @@ impl Disks {
     /// Stops the receiver. A hung receiver is retained so that later writers wait for it.
     pub(super) fn finish_receiving(&self, timeout: Duration) -> Result<(), WritebackError> {
         let replication = &mut *self.replication();
+        replication.readers = None;
         let Some(receiving) = &mut replication.receiving else {
             return Ok(());
         };
@@ -85,6 +91,8 @@ impl Disks {
             WritebackError::Io { store, source }
         };
         let replication = &mut *self.replication();
+        replication.readers.as_ref().map_or(Ok(()), Readers::stop)?;
+        replication.readers = None;
         // Some received data was dropped.
         if let Some(error) = &replication.failure {
             return Err(no_copy(io::Error::new(error.kind(), error.to_string())));
@@ -192,12 +200,23 @@ impl DiskReplicas for Disks {
         self.receiving(|receiving| receiving.queue_epoch(epoch, writes));
     }
 
+    fn queue_read(&self, read: DiskRead, done: ReadDone) {
+        let readers = &mut self.replication().readers;
+        readers
+            .get_or_insert_with(|| Readers::start(&self.shared))
+            .queue(read, done);
+    }
+
     fn stored(&self) -> Result<Stored, WritebackError> {
         let replication = &mut *self.replication();
         if let Some(source) = replication.failure.take() {
             let store = "a disk replica".to_owned();
             return Err(WritebackError::Io { store, source });
         }
+        replication
+            .readers
+            .as_ref()
+            .map_or(Ok(()), Readers::check)?;
         match &replication.receiving {
             Some(receiving) => receiving.stored(),
             None => Ok(Stored::default()),

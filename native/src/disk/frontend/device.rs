@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 
+use super::bulk_log::DiskRead;
 use super::server::Medium;
 use super::usage::Counters;
 use crate::disk::backend::buffer::Buffer;
@@ -15,7 +16,7 @@ use crate::disk::nbd::{Export, Failure};
 use crate::disk::shared::{GuestIoError, Mode, Shared};
 use crate::disk::writeback::extents::Content;
 use crate::disk::writeback::writes::Writes;
-use crate::limits::DISK_RETRY_INTERVAL;
+use crate::limits::{DISK_BULK_MIN_BYTES, DISK_RETRY_INTERVAL};
 use crate::spec::IoDirection;
 
 /// The names of the requests in messages.
@@ -63,6 +64,22 @@ impl<'a> Device<'a> {
         let wait = throttle.charge(direction, bytes, Instant::now());
         if !wait.is_zero() && !self.shared.await_io_limit(wait) {
             throttle.cap_debt(Instant::now());
+        }
+    }
+
+    /// Lets the secondary read the same blocks at the same time.
+    fn log_read(&self, range: Range<u64>) {
+        let disk = self.number;
+        if self.shared.lock().bulk.add_read(DiskRead { disk, range }) {
+            self.shared.wake.signal();
+        }
+    }
+
+    /// Offers a write for early sending. This precedes its delay, because a delayed write joins the current epoch at the pause.
+    fn log_write(&self, data: &Bytes) {
+        let mut state = self.shared.lock();
+        if state.bulk.add_write(data) && state.storing.is_some() {
+            self.shared.wake.signal();
         }
     }
 
@@ -198,7 +215,10 @@ impl Medium for Device<'_> {
         let range = offset..offset + into.len() as u64;
         // Buffered data is at least as recent as the data that the backend returns afterwards.
         let held = self.shared.lock().buffer.find(self.number, &range);
-        if !held.covers(range) {
+        if !held.covers(range.clone()) {
+            if into.len() >= DISK_BULK_MIN_BYTES && self.store().marks().is_some() {
+                self.log_read(range);
+            }
             let stops = self.store().error_policy().stop_on_read;
             let read = self.retry(READ, stops, || self.read_store(offset, into));
             read.map_err(|error| self.report_error(READ, error))?;
@@ -210,6 +230,9 @@ impl Medium for Device<'_> {
 
     fn write(&self, offset: u64, data: Bytes) -> Result<(), Failure> {
         self.throttle(IoDirection::Write, data.len() as u64);
+        if data.len() >= DISK_BULK_MIN_BYTES {
+            self.log_write(&data);
+        }
         let kept = data.clone();
         self.change(
             |writes| writes.write(self.number, offset, kept),

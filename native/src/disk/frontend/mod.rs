@@ -1,5 +1,6 @@
 //! Serves guest disks to QEMU over NBD.
 
+pub mod bulk_log;
 pub mod chip;
 pub mod chip_image;
 pub mod device;

@@ -14,10 +14,15 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use uuid::Uuid;
 
 use crate::disk::backend::writeback_error::WritebackError;
+use crate::disk::frontend::bulk_log::DiskRead;
 use crate::disk::writeback::writes::Writes;
+
+/// Receives the data of a read, or `None` if the read has failed. Any thread may call it.
+pub type ReadDone = Box<dyn FnOnce(Option<Bytes>) + Send>;
 
 /// Identifies a disk replica between hosts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -123,6 +128,11 @@ pub trait DiskReplicas {
 
     /// Secondary: queues the writes of an acknowledged epoch.
     fn queue_epoch(&self, _epoch: u64, _writes: &Arc<Writes>) {}
+
+    /// Secondary: reads from a disk replica. The read does not wait for queued writes, and its failure has no other effect.
+    fn queue_read(&self, _read: DiskRead, done: ReadDone) {
+        done(None);
+    }
 
     /// Secondary: returns the progress since the last call.
     ///

@@ -9,6 +9,7 @@ pub mod dirty_set;
 pub mod lineage;
 pub mod overwrite;
 pub mod permit;
+pub mod reading;
 pub mod receiving;
 pub mod recognition;
 pub mod sending;

@@ -3,7 +3,8 @@
 //! All packets wait for the writeback of their epoch, and so does the next checkpoint. A guest whose writes and flushes
 //! complete at once could queue seconds of work for a slow link or disk. The limits delay the writer instead. They follow the
 //! measured time from an ack until both hosts have stored the epoch. The limit for data also counts the data's time on the
-//! link. It omits the round trip and the pages, because less data would not shorten them.
+//! link, and counts it twice: a reply waits there for the checkpoint in flight and for its own. The limit omits the round trip and
+//! the pages, because less data would not shorten them.
 //!
 //! A delayed request completes during the next pause, because QEMU drains its I/O there. The engine prefers to delay a flush,
 //! because a delayed write would add a flush to the epoch. The pause waits for a slow disk while that disk works on a request.
@@ -116,7 +117,8 @@ impl Pace {
     /// Records an epoch with `load`. Its data took `sending` on the link, and its writeback took `storing`.
     pub fn record(&mut self, load: Load, sending: Duration, storing: Duration) {
         self.flushes.record_serial(load.flushes, storing);
-        self.data.record_queued(load.data_bytes, sending + storing);
+        self.data
+            .record_queued(load.data_bytes, 2 * sending + storing);
         self.cleared.record_queued(load.cleared_bytes, storing);
     }
 }
@@ -166,7 +168,7 @@ mod tests {
     fn data_follows_the_budget_with_the_link_and_the_queue_of_the_guest() {
         const REQUEST_BYTES: u64 = 64 << 10;
         // 1 Gbit/s and 10 Gbit/s, with disks of 500 MB/s.
-        for (link_ns_per_byte, queue) in [(8, 1), (8, 48), (1, 1), (1, 128)] {
+        for (link_ns_per_byte, queue) in [(8, 1), (8, 16), (1, 1), (1, 128)] {
             let mut pace = Pace::default();
             // The guest fills an epoch before the engine has measured the previous one.
             let mut admitted = pace.limit().data_bytes;
@@ -180,7 +182,7 @@ mod tests {
                     ..Load::default()
                 };
                 pace.record(load, sending, storing);
-                let took = sending + storing;
+                let took = 2 * sending + storing;
                 assert!(
                     epoch < 16 || (47..=52).contains(&took.as_millis()),
                     "epoch {epoch} took {took:?} with {link_ns_per_byte} ns per byte and {queue} requests"

@@ -5,6 +5,8 @@
 
 mod key;
 mod pin;
+mod sender;
+mod session;
 mod stream;
 
 use std::io::ErrorKind;

@@ -2,18 +2,24 @@
 //!
 //! A write encrypts its data and sends as much as the socket accepts. The stream buffers at most [`PIECE_BYTES`] and accepts
 //! no more until that is sent. A read returns all data that it can decrypt. Only a partial record stays buffered, so polling
-//! the socket is sufficient.
+//! the socket is sufficient. A large write can go to the [`Sender`] thread instead.
 
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::net::TcpStream;
 use std::os::fd::{AsFd, BorrowedFd};
+use std::sync::Arc;
 
 use rustls::Connection;
 
+use super::sender::Sender;
+use super::session::Session;
 use super::{Key, SecureError};
 
 /// Maximum plaintext per write: seven records. A larger buffer would fit neither the allocator's pool nor the CPU cache.
 const PIECE_BYTES: usize = 7 << 14;
+/// A smaller write is not worth a wake-up of the sender thread.
+const HANDOFF_MIN_BYTES: usize = 128 << 10;
+
 /// Size of the ciphertext receive buffer.
 const ARRIVED_BYTES: usize = 256 << 10;
 /// Maximum size of a record on the wire (RFC 8446, 5.2).
@@ -21,8 +27,10 @@ const RECORD_MAX_BYTES: usize = 5 + (1 << 14) + 256;
 
 /// A connection after its handshake.
 pub struct SecureStream {
-    socket: TcpStream,
-    tls: Connection,
+    session: Arc<Session>,
+    /// The next large write starts the sender thread.
+    wants_sender: bool,
+    sender: Option<Sender>,
     key: Key,
     arrived: Box<[u8]>,
     /// A socket error deferred to the next write, because the failing write had to report the bytes that TLS accepted.
@@ -33,7 +41,7 @@ pub struct SecureStream {
 
 impl std::fmt::Debug for SecureStream {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(formatter, "SecureStream({:?})", self.socket)
+        write!(formatter, "SecureStream({:?})", self.socket())
     }
 }
 
@@ -41,8 +49,9 @@ impl SecureStream {
     pub(super) fn new(socket: TcpStream, mut tls: Connection, key: Key) -> Self {
         tls.set_buffer_limit(Some(PIECE_BYTES));
         Self {
-            socket,
-            tls,
+            session: Arc::new(Session::new(socket, tls)),
+            wants_sender: false,
+            sender: None,
             key,
             arrived: vec![0; ARRIVED_BYTES].into_boxed_slice(),
             failed: None,
@@ -52,12 +61,22 @@ impl SecureStream {
 
     /// The underlying TCP socket.
     pub fn socket(&self) -> &TcpStream {
-        &self.socket
+        &self.session.socket
     }
 
-    /// Whether ciphertext is buffered for sending.
+    /// Lets a thread encrypt and send large writes.
+    pub fn allow_sender_thread(&mut self) {
+        self.wants_sender = true;
+    }
+
+    /// The bytes that wait for that thread.
+    pub fn queued_bytes(&self) -> usize {
+        self.sender.as_ref().map_or(0, Sender::queued_bytes)
+    }
+
+    /// Whether ciphertext is buffered that only a further call can send.
     pub fn wants_write(&self) -> bool {
-        self.tls.wants_write()
+        self.queued_bytes() == 0 && self.session.lock().wants_write()
     }
 
     /// Writes buffered ciphertext to the socket.
@@ -65,22 +84,28 @@ impl SecureStream {
         if let Some(error) = self.failed.take() {
             return Err(error);
         }
-        while self.tls.wants_write() {
-            match self.tls.write_tls(&mut self.socket) {
-                Ok(0) => return Err(ErrorKind::WriteZero.into()),
-                Ok(_) => {}
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => return Err(error),
-            }
+        if self.queued_bytes() > 0 {
+            return Ok(());
         }
-        Ok(())
+        self.session.push(&mut self.session.lock())
+    }
+
+    /// Whether `pieces` go to the sender thread. Starts that thread if necessary.
+    fn hands_off(&mut self, pieces: &[IoSlice<'_>]) -> bool {
+        let is_large = self.wants_sender
+            && pieces.iter().map(|piece| piece.len()).sum::<usize>() >= HANDOFF_MIN_BYTES;
+        if is_large && self.sender.is_none() {
+            // Without the thread, the caller encrypts.
+            self.sender = Sender::start(Arc::clone(&self.session)).ok();
+        }
+        is_large || self.queued_bytes() > 0
     }
 
     /// Moves decrypted data to `into`.
     fn take(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        let mut taken = 0;
+        let (mut taken, mut tls) = (0, self.session.lock());
         while taken < into.len() && !self.ended {
-            match self.tls.reader().read(&mut into[taken..]) {
+            match tls.reader().read(&mut into[taken..]) {
                 Ok(0) => self.ended = true,
                 Ok(bytes) => taken += bytes,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => break,
@@ -93,11 +118,14 @@ impl SecureStream {
     fn decrypt(&mut self, arrived: usize, into: &mut [u8]) -> io::Result<usize> {
         let (mut read, mut taken) = (0, 0);
         while read < arrived && !self.ended {
-            match self.tls.read_tls(&mut &self.arrived[read..arrived])? {
+            let mut tls = self.session.lock();
+            match tls.read_tls(&mut &self.arrived[read..arrived])? {
                 0 => break,
                 bytes => read += bytes,
             }
-            if let Err(error) = self.tls.process_new_packets() {
+            let processed = tls.process_new_packets();
+            drop(tls);
+            if let Err(error) = processed {
                 // Send the alert on a best-effort basis.
                 let _ = self.push();
                 return Err(io::Error::other(SecureError::new(error, &self.key)));
@@ -118,7 +146,7 @@ impl Read for SecureStream {
         // This read may complete a buffered partial record, so reserve room for one extra record.
         let room = into.len().saturating_sub(RECORD_MAX_BYTES).max(1);
         let most = room.min(self.arrived.len());
-        let arrived = self.socket.read(&mut self.arrived[..most])?;
+        let arrived = (&self.session.socket).read(&mut self.arrived[..most])?;
         if arrived == 0 {
             // EOF without `close_notify` is safe: frames carry their length, so a truncated one is never accepted.
             self.ended = true;
@@ -138,7 +166,12 @@ impl Write for SecureStream {
 
     fn write_vectored(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
         self.push()?;
-        let taken = self.tls.writer().write_vectored(pieces)?;
+        if self.hands_off(pieces)
+            && let Some(sender) = &self.sender
+        {
+            return sender.write(&self.session, pieces);
+        }
+        let taken = self.session.lock().writer().write_vectored(pieces)?;
         match self.push() {
             Err(error) if error.kind() != ErrorKind::WouldBlock => self.failed = Some(error),
             _ => {}
@@ -154,7 +187,7 @@ impl Write for SecureStream {
 
 impl AsFd for SecureStream {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.socket.as_fd()
+        self.socket().as_fd()
     }
 }
 
@@ -162,8 +195,11 @@ impl Drop for SecureStream {
     /// Sends `close_notify` without blocking, unless data is still buffered. The caller has counted that data as
     /// undelivered, so it must never reach the peer.
     fn drop(&mut self) {
-        if !self.tls.wants_write() && self.socket.set_nonblocking(true).is_ok() {
-            self.tls.send_close_notify();
+        if self.queued_bytes() == 0
+            && !self.wants_write()
+            && self.socket().set_nonblocking(true).is_ok()
+        {
+            self.session.lock().send_close_notify();
             let _ = self.push();
         }
     }

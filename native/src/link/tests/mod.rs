@@ -3,6 +3,7 @@
 mod handshake_messages;
 mod rejection;
 mod replay;
+mod sender_thread;
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};

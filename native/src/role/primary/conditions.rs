@@ -226,6 +226,11 @@ impl<P: Ports> Primary<P> {
             self.checkpoint_due(),
             self.comparison.deadline(),
             self.scrub_due(),
+            (self.capture.has_early_writes()
+                && self.output.is_writing_back()
+                && self.peer.is_idle()
+                && !guest.lifecycle.is_halted())
+            .then_some(now),
             bound.and(self.idle.scan_due(&guest.policy)),
             guest.policy.full_at().filter(|_| has_age_limit),
             self.backlog_full_at().filter(|_| has_age_limit),

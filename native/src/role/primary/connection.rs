@@ -180,6 +180,13 @@ impl<P: Ports> Primary<P> {
                     let is_expected = self.scrub.compare(engine, ram, frame.payload, is_owed);
                     require(is_expected, "those digests were not requested")?;
                 }
+                FrameKind::ReferenceKey => {
+                    let is_expected =
+                        self.capture
+                            .start_references(engine, self.guest.disks(), frame.payload);
+                    require(is_expected, "that key is invalid or repeated")?;
+                }
+                FrameKind::ReadDigests => self.capture.note_read(header.epoch, frame.payload),
                 FrameKind::DiskCopied => self.guest.disks().confirm(),
                 FrameKind::TrialResult => {
                     let result = TrialResult::from_payload(frame.payload)?;
@@ -330,6 +337,7 @@ impl<P: Ports> Primary<P> {
         }
         self.comparison.lose_link();
         self.scrub.lose_link();
+        self.capture.end_references(self.guest.disks());
         // Prefetched disk batches must not reach the next secondary, which counts the batches that it receives.
         self.guest.disks().end_sending();
         engine.publish_peer(false, None, None);

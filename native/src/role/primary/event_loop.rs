@@ -67,6 +67,19 @@ impl<P: Ports> Primary<P> {
         }
         if self.is_checkpoint_due(engine) {
             self.attempt(engine, Self::checkpoint)?;
+            // The checkpoint may have read ahead, and no event announces those frames.
+            if self
+                .peer
+                .link()
+                .is_some_and(|link| link.reader.peek().next().is_some())
+            {
+                self.serve_link(engine);
+            }
+        }
+        if !self.guest.lifecycle.is_halted() {
+            self.checkpoints().request_reads(engine);
+            self.checkpoints().send_early_writes();
+            self.settle(engine, Ok(()))?;
         }
         // The request follows the checkpoint, so that the secondary sends its ack first.
         if self.scrub_due().is_some_and(|due| engine.now() >= due) {

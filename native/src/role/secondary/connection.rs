@@ -156,6 +156,7 @@ impl<P: Ports> Secondary<P> {
         };
         // Discard a partial transaction or initial sync. A complete replica remains valid.
         self.assembly.abandon();
+        self.references.lose_link();
         if !self.replica.is_complete() {
             self.discard_replica();
         }

@@ -9,6 +9,7 @@ use crate::disk::{DiskReplicas, ServedRole, Storage};
 use crate::guest::{Devices, RunControl};
 use crate::limits::HEARTBEAT;
 use crate::link::{Accept, LinkError};
+use crate::role::replica::ReplicaState;
 use crate::role::{Ready, RoleServices, Runtime};
 
 impl<P: Ports> Secondary<P> {
@@ -29,6 +30,11 @@ impl<P: Ports> Secondary<P> {
         }
         self.answer_health_checks()?;
         self.report_durable(engine)?;
+        // After a switchover, the peer is no longer a primary.
+        if self.replica.state == ReplicaState::InSync {
+            let sent = (self.references).answer_reads(self.replica.generation, &mut self.peer);
+            self.settle(engine, sent);
+        }
         self.advance_follower(engine);
         let (guest, peer) = (&mut self.guest, &mut self.peer);
         let sent = (self.role_reversal).advance(engine, guest, &self.replica, peer);

@@ -7,7 +7,7 @@ use super::{Connection, Engine, Ports, Secondary, TestRestoreStage, drive_change
 use crate::compare::Reason;
 use crate::control::messages::Subsystem;
 use crate::disk::{DiskReplicas, Storage};
-use crate::guest::{Devices, Memory, TestRestore};
+use crate::guest::{Devices, Memory, Ram, TestRestore};
 use crate::link::LinkError;
 use crate::role::host_clocks::Arrival;
 use crate::role::replica::ReplicaState;
@@ -16,7 +16,9 @@ use crate::support::report::ReasonCode;
 use crate::wire::disk_copies::decode_copies;
 use crate::wire::limits::PROTOCOL_SCRUB;
 use crate::wire::scrub::decode_request;
-use crate::wire::{Committed, ControlKind, FrameKind, Header, Step, TrialResult, addresses};
+use crate::wire::{
+    Committed, ControlKind, FrameKind, Header, Sources, Step, TrialResult, Violation, addresses,
+};
 
 /// Rejects frames that are invalid in this state. After a switchover, the old primary cannot send guest state. An
 /// initial sync cannot use an older generation than the connection's.
@@ -106,7 +108,13 @@ impl<P: Ports> Secondary<P> {
                     self.replica
                         .apply_sync_pages(self.guest.ram_mut(), frame.payload, pages)?;
                 }
-                if self.assembly.feed(&header, frame.payload)? == Step::Complete {
+                let read_ram = &|offset, into: &mut [u8]| self.guest.ram().copy_out(offset, into);
+                let sources = (self.references.window()).map(|window| Sources { window, read_ram });
+                let step = self.assembly.feed_with(&header, frame.payload, sources);
+                if let Err(Violation::Reference(error)) = step {
+                    (self.references).note_failure(error, header.generation, &mut self.peer)?;
+                }
+                if step? == Step::Complete {
                     let settled = self.settle_drive_change(engine);
                     settled.inspect_err(|_| self.assembly.reject())?;
                     self.handle_transaction(engine, &header)?;
@@ -132,6 +140,11 @@ impl<P: Ports> Secondary<P> {
                         Reason::Overflow.into(),
                     )?;
                 }
+            }
+            FrameKind::Blocks => self.references.receive_blocks(engine, frame.payload)?,
+            FrameKind::ReadRequest => {
+                self.references
+                    .start_read(engine, self.guest.disks(), frame.payload)?;
             }
             FrameKind::Follow => {
                 let (comparison, replica) = (&mut self.comparison, &self.replica);
@@ -306,7 +319,12 @@ impl<P: Ports> Secondary<P> {
         }
         // Report a send error last. The transaction must be applied even if the ack was lost.
         sent?;
-        Ok(())
+        (self.references).offer(
+            engine,
+            self.guest.disks(),
+            header.generation,
+            &mut self.peer,
+        )
     }
 
     /// Rejects a transaction whose `base` differs. The primary reconnects, and then sends its pages whole. Only a scrub can find

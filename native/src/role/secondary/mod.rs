@@ -25,6 +25,7 @@ mod machine;
 mod peer;
 mod promotion;
 mod receive_memory;
+mod references;
 mod role_reversal;
 mod test_restore;
 
@@ -35,6 +36,7 @@ use self::drive_change::DriveChanges;
 use self::follower::Comparison;
 use self::peer::{Connection, Peer};
 use self::receive_memory::ReceiveMemory;
+use self::references::References;
 use self::role_reversal::{RoleReversal, Tracking};
 use self::test_restore::TestRestoreStage;
 use super::buffers::PrimaryBuffers;
@@ -71,6 +73,7 @@ pub struct Secondary<P: Ports> {
     health_checks: Vec<ReplyHandle>,
     comparison: Comparison<P>,
     disks: DiskState,
+    references: References,
     drive_changes: DriveChanges,
     role_reversal: RoleReversal,
     /// Buffers for a later promotion.
@@ -169,6 +172,7 @@ impl<P: Ports> Secondary<P> {
             health_checks: Vec::new(),
             comparison: Comparison { following: None },
             disks: DiskState::default(),
+            references: References::default(),
             drive_changes: DriveChanges::default(),
             role_reversal: RoleReversal::default(),
         };

@@ -11,7 +11,8 @@ use uuid::Uuid;
 
 use super::disks::{BLOCK_BYTES, BLOCKS, DISK_BYTES, DISKS, SimulatedDisks, put};
 use crate::disk::{
-    DiskReplicas, Extents, Identity, ReplicaBitmap, Rest, Storage, Stored, WritebackError, Writes,
+    DiskRead, DiskReplicas, Extents, Identity, ReadDone, ReplicaBitmap, Rest, Storage, Stored,
+    WritebackError, Writes,
 };
 use crate::simulation::invariant::Invariant;
 use crate::support::fault::{Fault, is_injected};
@@ -52,6 +53,7 @@ enum Item {
 pub(super) struct Copying {
     sending: Option<Sending>,
     queue: VecDeque<Item>,
+    reads: Vec<(DiskRead, ReadDone)>,
     /// The number of epochs that have been queued.
     pub(super) epochs: u64,
 }
@@ -116,6 +118,22 @@ impl SimulatedDisks {
     fn write_parts(&self, writes: &Writes) {
         for segment in writes.segments() {
             self.write_copy(&segment.disks[DISK].written, |_| true);
+        }
+    }
+
+    /// Completes some reads in any order. A read can lag behind the queued epochs, fail, or return corrupted data.
+    fn complete_reads(&self) {
+        let reads = std::mem::take(&mut self.copying.borrow_mut().reads);
+        for (read, done) in reads {
+            if self.world.one_in(2) {
+                self.copying.borrow_mut().reads.push((read, done));
+                continue;
+            }
+            assert_eq!(read.disk, DISK, "the secondary has read the shared disk");
+            let mut data =
+                self.copy().bytes.as_chunks::<BLOCK_BYTES>().0[blocks(&read.range)].concat();
+            data[77] ^= u8::from(self.world.one_in(16));
+            done((!self.world.one_in(16)).then(|| data.into()));
         }
     }
 
@@ -302,7 +320,12 @@ impl DiskReplicas for SimulatedDisks {
         copying.epochs += 1;
     }
 
+    fn queue_read(&self, read: DiskRead, done: ReadDone) {
+        self.copying.borrow_mut().reads.push((read, done));
+    }
+
     fn stored(&self) -> Result<Stored, WritebackError> {
+        self.complete_reads();
         let mut stored = Stored::default();
         while self.world.one_in(2) {
             let next = self.copying.borrow_mut().queue.pop_front();

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use super::copies::Copying;
 use crate::disk::{
-    ChangeRecord, Content, Extents, OtherHolders, Part, Storage, StoreError, TakeOverError,
-    WriteBuffer, WritebackError, Writes,
+    BulkLog, ChangeRecord, Content, DiskRead, Extents, OtherHolders, Part, Storage, StoreError,
+    TakeOverError, WriteBuffer, WritebackError, Writes,
 };
 use crate::limits::{DISK_ENTRY_BYTES, PAGE_BYTES};
 use crate::release::{Acked, Solo};
@@ -19,8 +19,9 @@ pub(super) const DISKS: usize = 2;
 /// The only disk that guests use in compare mode.
 const REPLICATED: usize = 1;
 /// Blocks per disk.
-pub(super) const BLOCKS: usize = 6;
-pub(super) const BLOCK_BYTES: usize = 8;
+pub(super) const BLOCKS: usize = 4;
+/// A block can equal a page, so that references can name it.
+pub(super) const BLOCK_BYTES: usize = PAGE_BYTES;
 pub(super) const DISK_BYTES: usize = BLOCKS * BLOCK_BYTES;
 /// Write buffer size at which guest writes block.
 const BOUND_BYTES: usize = 15 * (BLOCK_BYTES + PAGE_BYTES + DISK_ENTRY_BYTES);
@@ -29,7 +30,7 @@ const BOUND_BYTES: usize = 15 * (BLOCK_BYTES + PAGE_BYTES + DISK_ENTRY_BYTES);
 pub(in super::super) type Contents = [[u8; DISK_BYTES]; DISKS];
 
 /// Contents of new disks.
-pub(in super::super) const EMPTY_DISKS: Contents = [[0; DISK_BYTES]; DISKS];
+pub(in super::super) static EMPTY_DISKS: Contents = [[0; DISK_BYTES]; DISKS];
 
 /// The disks of one machine.
 pub(in super::super) struct SimulatedDisks {
@@ -43,6 +44,7 @@ pub(in super::super) struct SimulatedDisks {
 
 struct State {
     buffer: WriteBuffer,
+    bulk: BulkLog,
     changes: ChangeRecord,
     is_held: bool,
     is_open: bool,
@@ -57,6 +59,7 @@ impl SimulatedDisks {
             copying: RefCell::default(),
             state: RefCell::new(State {
                 buffer: WriteBuffer::new(DISKS),
+                bulk: BulkLog::default(),
                 changes: ChangeRecord::new(DISKS),
                 is_held: false,
                 is_open,
@@ -67,6 +70,7 @@ impl SimulatedDisks {
     }
 
     /// The backend contents as seen from this host.
+    #[expect(clippy::large_stack_arrays, reason = "two disks of four blocks")]
     pub(super) fn backend_contents(&self) -> Contents {
         let [shared, _] = *self.world.stores.borrow();
         [shared, self.world.copies[self.node].borrow().bytes]
@@ -83,9 +87,33 @@ impl SimulatedDisks {
         contents
     }
 
-    /// Writes `value` to a random block or discards it, and records that in `expected_disks`. Or flushes a disk. Does nothing if
-    /// the guest would block.
-    pub(super) fn act(&self, value: u64, expected_disks: &mut Contents) {
+    /// Reads one or two random blocks of the replicated disk.
+    pub(super) fn read_blocks(&self) -> Vec<u8> {
+        let place = self.random_blocks();
+        let (range, mut data) = (
+            place.start as u64..place.end as u64,
+            self.world.copies[self.node].borrow().bytes[place].to_vec(),
+        );
+        let state = &mut *self.state.borrow_mut();
+        state
+            .buffer
+            .find(REPLICATED, &range)
+            .overlay(range.start, &mut data);
+        state.bulk.add_read(DiskRead {
+            disk: REPLICATED,
+            range,
+        });
+        data
+    }
+
+    fn random_blocks(&self) -> Range<usize> {
+        let first = self.world.below(BLOCKS);
+        first * BLOCK_BYTES..BLOCKS.min(first + 1 + self.world.below(2)) * BLOCK_BYTES
+    }
+
+    /// Writes `value` or pages of `ram` to random blocks, or discards them, and records that in `expected_disks`. Or flushes a
+    /// disk. Does nothing if the guest would block.
+    pub(super) fn act(&self, value: u64, ram: &[u8], expected_disks: &mut Contents) {
         let state = &mut *self.state.borrow_mut();
         let charged = state.buffer.charged();
         let waits = if state.is_held {
@@ -100,7 +128,7 @@ impl SimulatedDisks {
             state.is_open,
             "the guest runs while its backends are closed"
         );
-        let (disk, block) = (self.world.below(DISKS), self.world.below(BLOCKS));
+        let (disk, place) = (self.world.below(DISKS), self.random_blocks());
         let disk = self.world.compare.map_or(disk, |_| REPLICATED);
         if self.world.one_in(4) {
             if state.is_held {
@@ -108,16 +136,29 @@ impl SimulatedDisks {
             }
             return;
         }
-        let (place, is_discard) = (block * BLOCK_BYTES, value.is_multiple_of(8));
-        let (bytes, content) = if is_discard {
-            ([0; BLOCK_BYTES], Content::Discarded)
+        let (range, written) = (
+            place.start as u64..place.end as u64,
+            &mut expected_disks[disk][place],
+        );
+        let content = if value.is_multiple_of(8) {
+            written.fill(0);
+            Content::Discarded
         } else {
-            let bytes = value.to_le_bytes();
-            (bytes, Content::Data(bytes.to_vec().into()))
+            for (block, value) in written.chunks_mut(BLOCK_BYTES).zip(value..) {
+                if self.world.one_in(2) {
+                    block.copy_from_slice(&block_of(value));
+                } else {
+                    block.copy_from_slice(
+                        &ram[self.world.below(self.world.pages) * PAGE_BYTES..][..PAGE_BYTES],
+                    );
+                }
+            }
+            Content::Data(written.to_vec().into())
         };
-        expected_disks[disk][place..][..BLOCK_BYTES].copy_from_slice(&bytes);
-        let range = place as u64..(place + BLOCK_BYTES) as u64;
         if state.is_held {
+            if let Content::Data(data) = &content {
+                state.bulk.add_write(data);
+            }
             state.buffer.current().put(disk, range, content);
         } else {
             let mut writes = Writes::new(DISKS);
@@ -146,9 +187,9 @@ impl SimulatedDisks {
         overlay: &mut Writes,
         expected_disks: &mut Contents,
     ) {
-        let (place, bytes) = (self.world.below(BLOCKS) * BLOCK_BYTES, value.to_le_bytes());
+        let (place, bytes) = (self.world.below(BLOCKS) * BLOCK_BYTES, block_of(value));
         expected_disks[REPLICATED][place..][..BLOCK_BYTES].copy_from_slice(&bytes);
-        overlay.write(REPLICATED, place as u64, bytes.to_vec().into());
+        overlay.write(REPLICATED, place as u64, bytes.into());
     }
 
     /// Makes a promoted follower's `overlay` the held writes of the current epoch.
@@ -185,6 +226,10 @@ impl SimulatedDisks {
         };
         self.write(&first.disks, |_| self.world.one_in(2));
     }
+}
+
+fn block_of(value: u64) -> Vec<u8> {
+    value.to_le_bytes().repeat(BLOCK_BYTES / 8)
 }
 
 /// Writes the extents selected by `reaches` to `store`.
@@ -231,7 +276,9 @@ impl Storage for SimulatedDisks {
     }
 
     fn seal(&self, epoch: u64) -> Arc<Writes> {
-        self.state.borrow_mut().buffer.seal(epoch)
+        let state = &mut *self.state.borrow_mut();
+        state.bulk.end_epoch();
+        state.buffer.seal(epoch)
     }
 
     fn unseal(&self) {
@@ -258,6 +305,10 @@ impl Storage for SimulatedDisks {
     ) -> T {
         let state = &mut *self.state.borrow_mut();
         action(&mut state.changes, &state.buffer)
+    }
+
+    fn with_bulk_log<T: Default>(&self, action: impl FnOnce(&mut BulkLog) -> T) -> T {
+        action(&mut self.state.borrow_mut().bulk)
     }
 
     /// Write-back takes a random number of polls and can fail.

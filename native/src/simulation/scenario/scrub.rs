@@ -59,6 +59,8 @@ impl Scenario {
 fn find_planted_pages(seed: u64, before_resync: bool) -> Result<(), Violation> {
     let mut scenario = fault_free(seed);
     scenario.world.has_steady_clock.set(true);
+    // A reference to a planted page would end the link.
+    scenario.world.has_references.set(false);
     println!("seed {seed}, before a resync: {before_resync}");
     scenario.reach(State::Protected)?;
     // Some of the pages enter the delta cache.
@@ -98,4 +100,38 @@ fn each_planted_page_is_found_once_and_repaired_while_the_guest_stays_protected(
             assert!(outcome.is_ok(), "seed {seed}: {outcome:?}");
         }
     }
+}
+
+#[test]
+fn wrong_sources_never_reach_a_disk_and_turn_references_off() {
+    let mut scenario = fault_free(2);
+    scenario.world.has_steady_clock.set(true);
+    scenario.reach(State::Protected).expect("protected");
+    let world = std::rc::Rc::clone(&scenario.world);
+    let secondary = 1 - scenario.cluster.primary().expect("a primary").0;
+    let pages: Vec<_> = (0..world.pages).step_by(2).collect();
+    world.oracle.borrow_mut().planted.clone_from(&pages);
+    // The scrub repairs the pages, and the guest writes some of them to its disks.
+    let corrupt_and_run = |scenario: &mut Scenario| {
+        world.oracle.borrow_mut().planted.extend(&pages);
+        for page in &pages {
+            let machine = world.machine(secondary).expect("a replica");
+            machine.borrow_mut().ram[page * PAGE_BYTES + world.below(PAGE_BYTES)] ^= 0x80;
+        }
+        for _ in 0..200 {
+            scenario.round();
+            scenario.check().expect("the invariants hold");
+        }
+        let node = scenario.cluster.nodes[secondary]
+            .as_ref()
+            .expect("an engine");
+        (node.last_error().unwrap_or_default(), node.connections())
+    };
+    let mut outcomes = (0..500).map(|_| corrupt_and_run(&mut scenario));
+    let reported = outcomes.find(|(error, _)| error.contains("has turned references off"));
+    assert_eq!(
+        reported.as_ref().map(|(_, connections)| *connections),
+        Some(4)
+    );
+    assert_eq!(outcomes.nth(30), reported);
 }

@@ -77,6 +77,12 @@ pub enum ControlKind {
     ScrubRequest,
     /// See [`FrameKind::ScrubDigests`].
     ScrubDigests,
+    /// See [`FrameKind::ReferenceKey`].
+    ReferenceKey,
+    /// See [`FrameKind::ReadRequest`].
+    ReadRequest,
+    /// See [`FrameKind::ReadDigests`].
+    ReadDigests,
 }
 
 impl ControlKind {
@@ -118,6 +124,9 @@ impl ControlKind {
             Self::Unmatched => FrameKind::Unmatched,
             Self::ScrubRequest => FrameKind::ScrubRequest,
             Self::ScrubDigests => FrameKind::ScrubDigests,
+            Self::ReferenceKey => FrameKind::ReferenceKey,
+            Self::ReadRequest => FrameKind::ReadRequest,
+            Self::ReadDigests => FrameKind::ReadDigests,
         }
     }
 }

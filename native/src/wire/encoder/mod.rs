@@ -6,9 +6,12 @@ mod pages;
 
 use std::ops::Range;
 
+use bytes::Bytes;
+
 use super::compression::{Codec, PayloadCompressor, PayloadDecompressor};
 use super::deltas::{Base, DeltaFrame};
 use super::device_delta::{self, DeviceBase};
+use super::disk_writes::EncodedEntry;
 use super::frame::FrameKind;
 use super::limits::{
     HEADER_BYTES, MAX_DEVICE_STATE_PER_FRAME, MAX_HELLO, MAX_PACKET, MAX_PAYLOAD,
@@ -16,6 +19,7 @@ use super::limits::{
 };
 use super::outgoing::Outgoing;
 use super::page_frame::PageFrame;
+use super::references::{Digest, Reference};
 use super::session::NO_SESSION;
 use super::tally::Tally;
 use super::transaction::Acknowledgement;
@@ -65,6 +69,7 @@ struct EpochId {
 pub struct SendState {
     session: u64,
     protocol: u16,
+    has_checksums: bool,
     next_sequence: u64,
     open: Option<EpochId>,
     tally: Tally,
@@ -86,6 +91,7 @@ impl SendState {
         Self {
             session: NO_SESSION,
             protocol: super::limits::PROTOCOL_MAX,
+            has_checksums: true,
             next_sequence: 0,
             open: None,
             tally: Tally::new(),
@@ -104,6 +110,16 @@ impl SendState {
     /// Restricts all subsequent frames to version `protocol`.
     pub fn set_protocol(&mut self, protocol: u16) {
         self.protocol = protocol;
+    }
+
+    /// Selects whether bulk payloads have a checksum.
+    pub fn set_checksums(&mut self, has_checksums: bool) {
+        self.has_checksums = has_checksums;
+    }
+
+    /// See [`Self::set_checksums`].
+    pub fn has_checksums(&self) -> bool {
+        self.has_checksums
     }
 
     /// The protocol version of the connection.
@@ -222,10 +238,37 @@ impl Encoder<'_> {
 
     /// Encodes the epoch's disk writes in as many frames as needed.
     pub fn disk_writes(&mut self, writes: &Writes) {
+        self.disk_writes_with(writes, |_| Vec::new());
+    }
+
+    /// Like [`Self::disk_writes`]. For a piece of data, `refer` returns one item for each block, or no item at all.
+    pub fn disk_writes_with(
+        &mut self,
+        writes: &Writes,
+        mut refer: impl FnMut(&Bytes) -> Vec<Option<Reference>>,
+    ) {
         let epoch_id = self.epoch_id();
         disk_writes::encode(writes, self.direction.protocol, |entries| {
+            for entry in &mut *entries {
+                entry.refer(&mut refer);
+            }
             self.disk_frame(FrameKind::DiskWrites, epoch_id, entries);
         });
+    }
+
+    /// Encodes up to [`MAX_RAW_PAGES_PER_FRAME`] blocks for the window, outside any transaction.
+    pub fn blocks(&mut self, generation: u64, blocks: impl Iterator<Item = (Digest, Bytes)>) {
+        let entries: Vec<_> = blocks
+            .map(|(header, data)| EncodedEntry { header, data })
+            .collect();
+        self.disk_frame(
+            FrameKind::Blocks,
+            EpochId {
+                generation,
+                epoch: 0,
+            },
+            &entries,
+        );
     }
 
     /// Encodes the dirty bitmap of a disk replica.

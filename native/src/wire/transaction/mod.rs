@@ -1,7 +1,7 @@
 //! Assembles received transactions, without I/O. A transaction has no effect until its `Commit` is verified.
 //!
 //! ```text
-//!            expect()              Begin      (Pages or Deltas)*, (DeviceState+ or DeviceDelta), DiskWrites*, Outputs*
+//!            expect()              Begin      (Pages, Deltas or References)*, (DeviceState+ or DeviceDelta), DiskWrites*, Outputs*
 //!  Unready ──────────▶ Idle ──────────────▶ Open ──────────────────────┐
 //!     ▲                 ▲                    │ ▲                        │
 //!     │ any violation   │ reset()            │ └────────────────────────┘
@@ -10,6 +10,7 @@
 //! ```
 
 mod complete;
+mod references;
 mod violation;
 
 use std::mem;
@@ -17,11 +18,11 @@ use std::ops::Range;
 
 use super::deltas::Deltas;
 use super::device_delta::DeviceDelta;
-use super::disk_writes;
 use super::frame::{FrameKind, Header};
 use super::limits::{MAX_DEVICE_STATE, PAGE_BYTES, STAGING_RETAINED_BYTES};
 use super::outputs::{Packets, announced};
 use super::pages::PageRuns;
+use super::resolver::{Sources, StagedPages};
 use super::tally::{Tally, Totals};
 use super::transaction_header::TransactionHeader;
 use crate::disk::Writes;
@@ -75,6 +76,7 @@ pub struct Assembler {
     staged: Vec<u8>,
     /// The kind and the place of each `Pages` and `Deltas` payload.
     page_payloads: Vec<(FrameKind, Range<usize>)>,
+    staged_pages: StagedPages,
     pages_end: usize,
     device_end: usize,
     device_is_delta: bool,
@@ -100,6 +102,7 @@ impl Assembler {
             tally: Tally::new(),
             staged: Vec::new(),
             page_payloads: Vec::new(),
+            staged_pages: StagedPages::default(),
             pages_end: 0,
             device_end: 0,
             device_is_delta: false,
@@ -199,11 +202,27 @@ impl Assembler {
     /// # Panics
     /// If a complete transaction has not been applied and reset.
     pub fn feed(&mut self, header: &Header, payload: &[u8]) -> Result<Step, Violation> {
+        self.feed_with(header, payload, None)
+    }
+
+    /// Like [`Self::feed`], for a connection whose references can name these `sources`.
+    ///
+    /// # Errors
+    /// See [`Self::feed`].
+    ///
+    /// # Panics
+    /// See [`Self::feed`].
+    pub fn feed_with(
+        &mut self,
+        header: &Header,
+        payload: &[u8],
+        sources: Option<Sources<'_>>,
+    ) -> Result<Step, Violation> {
         assert!(
             self.phase != Phase::Complete,
             "a complete transaction must be applied first"
         );
-        let result = self.take(header, payload);
+        let result = self.take(header, payload, sources);
         if result.is_err() {
             self.drop_staged();
             self.phase = Phase::Unready;
@@ -246,7 +265,12 @@ impl Assembler {
         self.phase = Phase::Unready;
     }
 
-    fn take(&mut self, header: &Header, payload: &[u8]) -> Result<Step, Violation> {
+    fn take(
+        &mut self,
+        header: &Header,
+        payload: &[u8],
+        sources: Option<Sources<'_>>,
+    ) -> Result<Step, Violation> {
         let kind = header.kind;
         let expected = match (self.phase, kind) {
             (Phase::Unready | Phase::Complete, _) => {
@@ -257,6 +281,7 @@ impl Assembler {
                 Phase::Pages,
                 FrameKind::Pages
                 | FrameKind::Deltas
+                | FrameKind::References
                 | FrameKind::DeviceState
                 | FrameKind::DeviceDelta,
             )
@@ -267,7 +292,7 @@ impl Assembler {
             )
             | (Phase::Outputs, FrameKind::Outputs | FrameKind::Commit) => None,
             (Phase::Idle, _) => Some("Begin"),
-            (Phase::Pages, _) => Some("Pages, Deltas, DeviceState or DeviceDelta"),
+            (Phase::Pages, _) => Some("Pages, Deltas, References, DeviceState or DeviceDelta"),
             (Phase::DeviceState, _) => Some("DeviceState, DiskWrites, Outputs or Commit"),
             (Phase::DeviceDelta | Phase::DiskWrites, _) => Some("DiskWrites, Outputs or Commit"),
             (Phase::Outputs, _) => Some("Outputs or Commit"),
@@ -298,7 +323,8 @@ impl Assembler {
             FrameKind::Deltas => self.take_deltas(payload)?,
             FrameKind::DeviceState => self.take_device_state(payload)?,
             FrameKind::DeviceDelta => self.take_device_delta(payload)?,
-            FrameKind::DiskWrites => self.take_disk_writes(payload)?,
+            FrameKind::References => self.take_references(payload, sources)?,
+            FrameKind::DiskWrites => self.take_disk_writes(payload, sources)?,
             FrameKind::Outputs => self.take_outputs(payload)?,
             _ => return self.take_commit(payload),
         }
@@ -326,10 +352,14 @@ impl Assembler {
 
     fn stage_pages(&mut self, kind: FrameKind, payload: &[u8]) -> Result<(), Violation> {
         self.stage(payload)?;
+        self.end_page_payload(kind);
+        Ok(())
+    }
+
+    fn end_page_payload(&mut self, kind: FrameKind) {
         (self.page_payloads).push((kind, self.pages_end..self.staged.len()));
         self.pages_end = self.staged.len();
         self.device_end = self.pages_end;
-        Ok(())
     }
 
     fn take_device_state(&mut self, payload: &[u8]) -> Result<(), Violation> {
@@ -356,16 +386,6 @@ impl Assembler {
         self.device_end = self.staged.len();
         self.device_is_delta = true;
         self.phase = Phase::DeviceDelta;
-        Ok(())
-    }
-
-    fn take_disk_writes(&mut self, payload: &[u8]) -> Result<(), Violation> {
-        disk_writes::decode(payload, &self.disks, &mut self.writes)?;
-        let limit = self.limit_bytes;
-        if self.writes.charged() > limit - self.staged.len() {
-            return Err(Violation::TooLarge { limit });
-        }
-        self.phase = Phase::DiskWrites;
         Ok(())
     }
 
@@ -426,6 +446,7 @@ impl Assembler {
         );
         self.resident_bytes = written.min(self.staged.capacity());
         self.page_payloads.clear();
+        self.staged_pages = StagedPages::default();
         self.page_payloads
             .shrink_to(self.staged.capacity() / PAGE_BYTES);
         self.pages_end = 0;

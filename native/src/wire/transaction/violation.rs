@@ -9,6 +9,7 @@ use super::super::frame::FrameKind;
 use super::super::limits::MAX_DEVICE_STATE;
 use super::super::outputs::OutputsError;
 use super::super::pages::PagesError;
+use super::super::references::ReferenceError;
 use super::super::tally::Totals;
 
 /// A protocol violation, which is fatal to the connection. Staged data is discarded. The last complete replica is unchanged.
@@ -74,6 +75,9 @@ pub enum Violation {
     /// A `DiskWrites` payload is malformed.
     #[error("transaction contains malformed disk writes")]
     DiskWrites(#[from] DiskWritesError),
+    /// A reference cannot be resolved.
+    #[error(transparent)]
+    Reference(#[from] ReferenceError),
     /// A payload of packets is malformed.
     #[error("transaction contains malformed output packets")]
     Outputs(#[from] OutputsError),

@@ -440,3 +440,24 @@ fn hung_bitmap_counts_as_hung_replica() {
     drop(hanging);
     until(|| one.disks.is_settled().then_some(()));
 }
+
+#[test]
+fn a_read_for_the_window_fails_on_a_closed_disk_and_beyond_its_end() {
+    let host = Host::new();
+    let read = |disk, offset: u64| {
+        let (done, result) = std::sync::mpsc::channel();
+        let range = offset..offset + BLOCK as u64;
+        let done = Box::new(move |data| done.send(data).expect("the test waits"));
+        host.disks.queue_read(DiskRead { disk, range }, done);
+        result.recv().expect("each read ends")
+    };
+    assert_eq!(read(0, 0), None);
+    host.disks.open(OtherHolders::Live).expect("open");
+    host.write(&mut fastrand::Rng::with_seed(1), BLOCK as u64);
+    assert_eq!(
+        read(0, 512).as_deref(),
+        Some(&host.contents()[512..][..BLOCK])
+    );
+    assert_eq!([read(1, 0), read(0, BYTES - 512)], [None, None]);
+    assert_eq!(host.disks.stored().expect("no failure"), Stored::default());
+}

@@ -1,7 +1,7 @@
 //! Sends the pages of a checkpoint in batches. The secondary receives one batch while the primary encodes the next.
 //!
 //! Between two batches, the data thread writes to the link and serves the guest's packets. Workers compare and compress the
-//! batches of a large checkpoint. The data thread still encrypts them, because TLS records are sequential.
+//! batches of a large checkpoint. One further thread encrypts them, because TLS records are sequential.
 
 use std::time::Duration;
 
@@ -9,8 +9,10 @@ use super::encoding::Encoded;
 use super::spare_memory::may_queue;
 use super::{Capture, Checkpoints};
 use crate::checkpoint::{NewPages, SyncMode};
+use crate::link::Link;
 use crate::role::primary::{Engine, Fatal, Peer, Ports};
 use crate::support::fault::{Fault, is_injected};
+use crate::wire::Format;
 use crate::wire::limits::PROTOCOL_BATCHES;
 
 /// Queued bytes of an unfinished transaction that are worth a write of their own. Each write costs a system call, a TLS record
@@ -40,13 +42,17 @@ impl<P: Ports> Checkpoints<'_, P> {
     }
 
     /// Sends the staged pages. `all` means that none were sent during the pause. With `serves_guest`, packets flow and the
-    /// epoch limits apply between the batches.
+    /// epoch limits apply between the batches. `wait` is the result of [`Self::wait_for_reads`].
     pub(super) fn send_pages(
         &mut self,
         engine: &mut Engine<P>,
         all: bool,
         serves_guest: bool,
+        wait: Option<Duration>,
     ) -> Result<(), Fatal> {
+        let began = engine.now();
+        let early_bytes = self.unsent_early_bytes();
+        self.await_reads(engine, wait);
         let Self {
             guest,
             output,
@@ -81,7 +87,7 @@ impl<P: Ports> Checkpoints<'_, P> {
             }
             Ok::<_, Fatal>(())
         };
-        let (began, encoded, written) = (engine.now(), peer.bytes_encoded(), peer.bytes_written());
+        let (encoded, written) = (peer.bytes_encoded(), peer.bytes_written());
         let (mut writing, mut served) = (Duration::ZERO, Ok(()));
         let mut write = |engine: &Engine<P>, peer: &mut Peer<P>, waits: bool| {
             let began = engine.now();
@@ -105,7 +111,11 @@ impl<P: Ports> Checkpoints<'_, P> {
         } else {
             let creates_digests =
                 encoder.prepare(staging, |bytes| digest_memory.allows(engine, bytes));
-            encoder.encode(staging, costs.chooser.codec(), creates_digests, |batch| {
+            let format = Format {
+                codec: costs.chooser.codec(),
+                has_checksums: peer.link().is_none_or(Link::has_checksums),
+            };
+            encoder.encode(staging, format, creates_digests, |batch| {
                 if let Some(link) = peer.sender() {
                     link.encoder().batch(batch, staging.body());
                 }
@@ -130,6 +140,8 @@ impl<P: Ports> Checkpoints<'_, P> {
             new_pages,
             bytes,
             disk_bytes: 0,
+            early_bytes,
+            references: new_pages.references,
             time,
             writing,
         };

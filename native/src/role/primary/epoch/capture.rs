@@ -93,6 +93,7 @@ impl<P: Ports> Checkpoints<'_, P> {
         let is_first = fallback.is_some();
         let (generation, epoch) = (self.guest.generation(), self.output.next_epoch());
         let awaited = Awaited { generation, epoch };
+        self.request_reads(engine);
         self.prepare_sending(engine);
         self.output.drain_before_pause(engine, self.guest)?;
         let commit = engine.tuning.commit;

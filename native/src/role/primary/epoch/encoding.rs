@@ -8,7 +8,7 @@ use crate::checkpoint::{
     Compression, DrainRate, EncodingSelector, LinkRate, NewPages, Transfer,
     UNKNOWN_LINK_NS_PER_BYTE,
 };
-use crate::limits::SLOW_ACK;
+use crate::limits::{PAGE_BYTES, SLOW_ACK};
 use crate::link::Link;
 use crate::role::primary::output_commit::InFlight;
 use crate::role::primary::{Engine, Ports};
@@ -22,6 +22,10 @@ pub struct Encoded {
     pub bytes: u64,
     /// The size of the disk writes on the link.
     pub disk_bytes: u64,
+    /// The early writes that still waited for the link when the transaction began.
+    pub early_bytes: u64,
+    /// The pages and written blocks that were sent as references.
+    pub references: usize,
     /// The time for the pages.
     pub time: Duration,
     /// The part of `time` that encrypted the bytes and wrote them to the socket.
@@ -38,8 +42,9 @@ impl Encoded {
             count,
             cost,
             total_cost,
+            ..
         } = self.new_pages;
-        let other_bytes = bytes.saturating_sub(self.bytes) as f64;
+        let other_bytes = (bytes.saturating_sub(self.bytes) + self.early_bytes) as f64;
         let whole = sending + self.time.saturating_sub(self.writing);
         let time_for = |cost: f64| {
             (whole.saturating_sub(round_trip))
@@ -51,7 +56,8 @@ impl Encoded {
             new,
             fixed: whole.saturating_sub(new),
             encoding: self.time,
-            disk: (self.disk_bytes > 0).then(|| time_for(self.disk_bytes as f64)),
+            disk: (self.disk_bytes > 0)
+                .then(|| time_for((self.disk_bytes + self.early_bytes) as f64)),
         }
     }
 }
@@ -118,13 +124,18 @@ impl<P: Ports> Checkpoints<'_, P> {
         in_flight: &InFlight,
         acked_at: Instant,
     ) {
-        if let Some((bytes, burst_from)) = in_flight.whole_burst() {
+        let encoded = self.capture.costs.encoded;
+        // The secondary's work on references would look like a slow link.
+        let is_mostly_data =
+            |(bytes, _): &(u64, _)| *bytes >= (encoded.references * PAGE_BYTES) as u64;
+        if let Some((bytes, burst_from)) = in_flight.whole_burst().filter(is_mostly_data) {
+            let bytes = bytes + encoded.early_bytes;
             (self.capture.costs).acked(bytes, since(burst_from, acked_at));
             let sending = acked_at.saturating_duration_since(burst_from);
             self.peer.delay.note_burst(bytes, sending);
         }
         // A checkpoint that exceeded the staging area counts too. Otherwise nothing would make the next one smaller.
-        let encoded = self.capture.costs.encoded;
+
         let burst = in_flight.whole_burst();
         let after_pause = (encoded.sending_from).map(|at| (encoded.bytes + encoded.disk_bytes, at));
         if let Some((bytes, from)) = burst.or(after_pause) {
@@ -190,9 +201,8 @@ mod tests {
         let disk_time = |disk_bytes: u64| {
             let encoded = Encoded {
                 new_pages: NewPages {
-                    count: 0,
-                    cost: 0,
                     total_cost: 1000,
+                    ..NewPages::default()
                 },
                 bytes: 1000,
                 disk_bytes,

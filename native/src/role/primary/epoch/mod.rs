@@ -1,12 +1,16 @@
 //! The checkpoint cycle. `scan` measures the running epoch. `pre_copy` and `capture` copy the guest's state. `send`, `batches` and
 //! `encoding` transmit the copy, and `acks` handles the answer. `overlap` allows a second checkpoint in flight on a distant link.
+//! `references`, `disk_reads` and `disk_writes` keep the guest's disk data from crossing the link twice.
 
 mod acks;
 mod batches;
 mod capture;
+mod disk_reads;
+mod disk_writes;
 mod encoding;
 mod overlap;
 mod pre_copy;
+mod references;
 mod scan;
 mod send;
 mod spare_memory;
@@ -14,6 +18,8 @@ mod spare_memory;
 use std::ops::Range;
 use std::time::Duration;
 
+use self::disk_reads::DiskReads;
+use self::disk_writes::EarlyWrites;
 use self::encoding::EncodingCosts;
 pub use self::encoding::since;
 pub use self::scan::EpochBound;
@@ -51,6 +57,8 @@ pub enum Pages {
 pub struct Capture {
     staging: Staging,
     encoder: PageEncoder,
+    disk_reads: DiskReads,
+    early_writes: EarlyWrites,
     staging_memory: SpareMemory,
     digest_memory: SpareMemory,
     queue_growth: Growth,
@@ -71,6 +79,8 @@ impl Capture {
         Self {
             staging: buffers.staging,
             encoder: PageEncoder::new(engine.sizes, pages, buffers.delta_cache, workers),
+            disk_reads: DiskReads::default(),
+            early_writes: EarlyWrites::default(),
             staging_memory: SpareMemory::default(),
             digest_memory: SpareMemory::default(),
             queue_growth: Growth::new(engine.sizes.growth_step_bytes),

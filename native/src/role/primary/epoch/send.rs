@@ -32,6 +32,9 @@ impl<P: Ports> Checkpoints<'_, P> {
                 link.encoder().take_sample();
             }
             link.encoder().set_codec(chooser.codec());
+            if self.capture.encoder.has_workers() {
+                link.allow_sender_thread();
+            }
         }
         self.reserve_parts(engine);
     }
@@ -100,14 +103,18 @@ impl<P: Ports> Checkpoints<'_, P> {
 
     /// Encodes the rest of the transaction after the pause. `all` means that no pages were sent during the pause.
     pub(super) fn send_staged(&mut self, engine: &mut Engine<P>, all: bool) -> Result<(), Failure> {
-        // QEMU must have finished its save before the engine can serve the guest between the batches.
-        if self.capture.staged_pages() > SHORT_MAX_BATCHES * engine.sizes.batch_pages {
+        self.request_reads(engine);
+        let wait = self.wait_for_reads(engine);
+        // QEMU must have finished its save before the engine can wait, or serve the guest between the batches.
+        if self.capture.staged_pages() > SHORT_MAX_BATCHES * engine.sizes.batch_pages
+            || wait.is_some()
+        {
             let state = self.capture.staging.read_device_state(&mut self.guest.vm)?;
             self.confirm_state()?;
-            self.send_pages(engine, all, true)?;
+            self.send_pages(engine, all, true, wait)?;
             self.encode_state(engine, state);
         } else {
-            self.send_pages(engine, all, false)?;
+            self.send_pages(engine, all, false, None)?;
             let state = self.capture.staging.read_device_state(&mut self.guest.vm)?;
             self.encode_state(engine, state);
             flush_early(self.peer, self.capture.staged());
@@ -128,11 +135,9 @@ impl<P: Ports> Checkpoints<'_, P> {
                 state,
                 self.capture.encoder.cache().device_state(),
             );
-            if let Some(in_flight) = self.output.in_flight() {
-                let before = link.outgoing.bytes_encoded();
-                link.encoder().disk_writes(in_flight.writes());
-                self.capture.costs.encoded.disk_bytes = link.outgoing.bytes_encoded() - before;
-            }
+        }
+        self.encode_disk_writes();
+        if let Some(link) = self.peer.sender() {
             let packets = self.output.buffer().sealed();
             // A powered-off guest retransmits nothing, and a switchover should not wait for a retransmission.
             if self.guest.lifecycle.is_halted() && !is_injected(Fault::OmitFinalOutput) {
@@ -157,7 +162,8 @@ impl<P: Ports> Checkpoints<'_, P> {
             link.encoder().commit();
             let end = link.outgoing.bytes_encoded();
             if let Some(bytes) = self.output.record_commit(end) {
-                engine.statistics.record_transaction(bytes);
+                let early_bytes = std::mem::take(&mut self.capture.early_writes.sent_bytes);
+                engine.statistics.record_transaction(bytes + early_bytes);
                 self.peer.delay.sent(bytes, engine.now());
             }
         }

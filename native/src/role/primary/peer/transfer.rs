@@ -1,13 +1,13 @@
 //! Reads and writes the link, and enforces its timeouts. `staged` is the staging area, to which queued frames may refer.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::Peer;
 use super::delay::Sample;
 use crate::disk::Storage;
 use crate::link::LinkError;
 use crate::role::primary::{Engine, OutputCommit, PeerLink, Ports};
-use crate::wire::{ControlKind, Frame};
+use crate::wire::{ControlKind, Frame, FrameReader};
 
 impl<P: Ports> Peer<P> {
     /// The link, unless a write has failed on it.
@@ -71,6 +71,17 @@ impl<P: Ports> Peer<P> {
         self.failure.take().map_or(filled.map(drop), Err)
     }
 
+    /// Writes queued data, waits up to `timeout` for data, and adds that to the reader. Only records an error.
+    pub fn read_ahead(&mut self, staged: &[u8], timeout: Duration) -> Option<&FrameReader> {
+        self.flush(staged);
+        let link = self.link.as_mut().filter(|_| self.failure.is_none())?;
+        if !link.wait_readable(timeout) {
+            return None;
+        }
+        self.failure = link.fill().err();
+        Some(&link.reader)
+    }
+
     pub fn next_frame(&mut self) -> Result<Option<Frame<'_>>, LinkError> {
         (self.link.as_mut()).map_or(Ok(None), |link| Ok(link.reader.next()?))
     }
@@ -121,7 +132,7 @@ impl<P: Ports> Peer<P> {
         };
         let sample = Sample {
             tcp: link.tcp_info(),
-            has_backlog: link.wants_write(),
+            has_backlog: link.has_backlog(),
             arrivals: link.arrivals(),
             is_writing: !disks.is_settled(),
         };
