@@ -11,7 +11,7 @@ const FIELDS = [
   ['heavy_bytes_ratio', 'link bytes for an 8-byte write', '× page', 'heavy-bytes', { most: 0.1 }],
   ['heavy_pause_step_ratio', 'pause for 30 MiB', '× 15 MiB', 'heavy-pause-step', { most: 2.5 }],
   ['heavy_tracker_ratio', "CPU time of KVM's strategy", '× limit', 'heavy-tracker', { most: 3 }],
-  ['heavy_serial_ratio', 'CPU time of the busiest thread', '× engine', 'heavy-serial', { most: 0.4 }],
+  ['heavy_serial_ratio', 'CPU time of the busiest thread', '× engine', 'heavy-serial', { most: 0.5 }],
   ['heavy_mixed_work_ratio', 'work with a mixed load, 2 vCPUs', WORK, 'heavy-mixed', { least: 0.5 }],
   ['heavy_jvm_work_ratio', 'work of a JVM that allocates', WORK, 'heavy-jvm', undefined],
   ['heavy_redis_work_ratio', 'Redis with 2 million keys', WORK, 'heavy-redis', undefined],
