@@ -7,7 +7,7 @@ use super::invariant::Invariant::{
     Soundness,
 };
 use super::seeds::first_violation;
-use super::world::{FIRST_COMPARE_SEED, FIRST_DOWNLOAD_SEED, FIRST_RESYNC_SEED};
+use super::world::{FIRST_COMPARE_SEED, FIRST_DOWNLOAD_SEED, FIRST_RESYNC_SEED, FIRST_STEADY_SEED};
 use crate::support::fault::Fault;
 
 /// Every fault is detected within these seeds, most within the first few hundred.
@@ -21,6 +21,14 @@ fn assert_detected(fault: Fault, expected: &[Invariant]) {
 fn assert_detected_in_compare_mode(fault: Fault, expected: &[Invariant]) {
     let seeds = FIRST_COMPARE_SEED..FIRST_COMPARE_SEED + SEEDS.end;
     assert_detected_in(seeds, fault, expected);
+}
+
+fn assert_detected_with_a_busy_guest(fault: Fault, expected: &[Invariant]) {
+    assert_detected_in(
+        FIRST_STEADY_SEED..FIRST_STEADY_SEED + SEEDS.end,
+        fault,
+        expected,
+    );
 }
 
 fn assert_detected_in_resync(fault: Fault) {
@@ -55,14 +63,14 @@ fn detects_stale_references() {
         Fault::ReferToReplacedBlocks,
         Fault::FillReplacedBlocks,
     ] {
-        assert_detected(fault, &[Soundness]);
+        assert_detected_with_a_busy_guest(fault, &[Soundness]);
     }
 }
 
 #[test]
 fn detects_unverified_references() {
-    assert_detected(Fault::TrustReferences, &[AtomicCheckpoint, NoPageLost]);
-    assert_detected(Fault::TrustReferences, &[Disk]);
+    assert_detected_with_a_busy_guest(Fault::TrustReferences, &[AtomicCheckpoint, NoPageLost]);
+    assert_detected_with_a_busy_guest(Fault::TrustReferences, &[Disk]);
 }
 
 #[test]
@@ -256,7 +264,7 @@ fn detects_unconfirmed_device_state() {
 
 #[test]
 fn detects_stale_base_after_batched_send() {
-    assert_detected(Fault::KeepBasesOfParts, &[Soundness]);
+    assert_detected_with_a_busy_guest(Fault::KeepBasesOfParts, &[Soundness]);
 }
 
 #[test]

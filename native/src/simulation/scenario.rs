@@ -4,6 +4,7 @@ mod compare;
 mod download;
 mod resync;
 mod scrub;
+mod steady;
 mod switchover;
 
 use std::rc::Rc;
@@ -13,7 +14,7 @@ use super::cluster::Cluster;
 use super::invariant::{Invariant, Violation};
 use super::tally::Tally;
 use super::tampering::Tampering;
-use super::world::{FIRST_DOWNLOAD_SEED, FIRST_RESYNC_SEED, NODES, World};
+use super::world::{FIRST_DOWNLOAD_SEED, FIRST_RESYNC_SEED, FIRST_STEADY_SEED, NODES, World};
 use crate::control::State;
 use crate::limits::TEST_RESTORE_BACKOFF;
 
@@ -71,6 +72,8 @@ impl Scenario {
             self.run_resync_episodes()?;
         } else if seed >= FIRST_DOWNLOAD_SEED {
             self.run_download_episodes()?;
+        } else if seed >= FIRST_STEADY_SEED {
+            self.run_steady_episodes()?;
         } else {
             self.run_steps(STEPS)?;
         }

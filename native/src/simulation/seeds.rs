@@ -9,7 +9,7 @@ use std::thread;
 use super::invariant::{Invariant, Violation};
 use super::scenario::run;
 use super::tally::Tally;
-use super::world::{FIRST_COMPARE_SEED, FIRST_DOWNLOAD_SEED, FIRST_RESYNC_SEED};
+use super::world::{FIRST_COMPARE_SEED, FIRST_DOWNLOAD_SEED, FIRST_RESYNC_SEED, FIRST_STEADY_SEED};
 use crate::support::fault::{Fault, INJECTED};
 
 /// The default seed range. The suite `models` runs more.
@@ -94,6 +94,12 @@ fn invariants_hold_for_all_seeds() {
 fn episode_seeds(first: u64) -> Range<u64> {
     let seeds = requested_seeds().unwrap_or(SEEDS);
     first..first + SEEDS.end.max(seeds.end - seeds.start) / EPISODES_SEED_COST
+}
+
+#[test]
+fn invariants_hold_for_a_busy_guest() {
+    let tally = assert_no_violation(episode_seeds(FIRST_STEADY_SEED));
+    assert!(tally.hot_promotions > 0);
 }
 
 #[test]

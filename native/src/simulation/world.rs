@@ -17,6 +17,8 @@ use crate::support::fault::{Fault, is_injected};
 /// Maximum number of hosts.
 pub(super) const NODES: usize = 3;
 
+/// The first seed whose guest runs protected for many checkpoints.
+pub(super) const FIRST_STEADY_SEED: u64 = 300_000;
 /// The first seed that aims its faults at downloads.
 pub(super) const FIRST_DOWNLOAD_SEED: u64 = 400_000;
 /// The first seed that aims its faults at resyncs.
