@@ -95,6 +95,7 @@ async function testBinary(
   suite: Suite,
   target: readonly string[],
   args: readonly string[],
+  slowdown = 1,
 ): Promise<Count> {
   if (suite.xen === true) {
     const { ok, output } = await run([...cargoTestInXenHostVm(target), ...args], 'native');
@@ -105,26 +106,36 @@ async function testBinary(
   console.log(kernel === undefined ? 'KVM: this machine' : `KVM: nested in the host VM (${kernel} kernel)`);
   // The variable makes each guest require KVM; see native/tests/qemu/common/kvm.rs.
   const here = ['env', 'KEMARI_TEST_KVM=1', 'cargo', ...CARGO_TEST, ...target, '--'];
-  const command = kernel === undefined ? here : cargoTestInHostVm(kernel, target);
+  const command = kernel === undefined ? here : cargoTestInHostVm(kernel, target, slowdown);
   const tracker = `KEMARI_TEST_TRACKER=${suite.kvm.tracker ?? 'auto'}`;
   const { ok, output } = await run(['env', tracker, ...command, ...args], 'native');
   return countCargo(output, ok);
 }
 
+/** In the host VM, timer interrupts and write faults can take all of this test's guest time, unless the clocks run more slowly. */
+const STRESS_TEST = 'kvm_stress::ram_stays_intact_and_the_tsc_deadline_timer_keeps_firing';
+const STRESS_SLOWDOWN = 3;
+const QEMU_TARGET = ['--test', 'qemu'];
+
+const hasStressStage = (suite: Suite): boolean =>
+  hostVmKernel(suite) !== undefined && runsTest(suite, 'qemu', STRESS_TEST);
+
+const stress = (run: Run, suite: Suite): Promise<Count> =>
+  testBinary(run, suite, QEMU_TARGET, ['--exact', STRESS_TEST], STRESS_SLOWDOWN);
+
 /** Passes exact names because Cargo's filters match substrings, not prefixes. */
 async function qemu(run: Run, suite: Suite): Promise<Count> {
-  const target = ['--test', 'qemu'];
-  const list = await execa('cargo', [...CARGO_TEST, ...target, '--', '--list'], {
+  const list = await execa('cargo', [...CARGO_TEST, ...QEMU_TARGET, '--', '--list'], {
     cwd: join(PROJECT, 'native'),
     stderr: ['pipe', 'inherit'],
     reject: false,
   });
   if (list.failed) return countCargo(list.stderr, false);
-  const names = (list.stdout.match(/^\S+(?=: test$)/gm) ?? []).filter((name) =>
-    runsTest(suite, 'qemu', name),
+  const names = (list.stdout.match(/^\S+(?=: test$)/gm) ?? []).filter(
+    (name) => runsTest(suite, 'qemu', name) && !(name === STRESS_TEST && hasStressStage(suite)),
   );
   if (names.length === 0) return stageFailure('no QEMU test matches; correct test/runner/suites.ts');
-  return testBinary(run, suite, target, ['--exact', ...names]);
+  return testBinary(run, suite, QEMU_TARGET, ['--exact', ...names]);
 }
 
 async function vitest(run: Run, suite: string, project: Project, files: readonly string[]): Promise<Count> {
@@ -155,6 +166,8 @@ export function stagesOf(suite: Suite): Stage[] {
   }
   if (suite.qemu !== undefined)
     stages.push({ name: 'qemu', lane: 'exclusive', run: (run) => qemu(run, suite) });
+  if (hasStressStage(suite))
+    stages.push({ name: 'stress', lane: 'exclusive', run: (run) => stress(run, suite) });
   for (const project of PROJECTS) {
     const files = filesOf(project).filter((file) => runsTest(suite, 'vitest', file));
     if (files.length > 0)
