@@ -13,6 +13,7 @@ use crate::common::proxy::Proxy;
 use crate::common::{in_guest_lab, skip};
 
 const NO_CGROUP: &str = "needs a memory cgroup without swap";
+const REFUSAL: &str = "the secondary has too little memory";
 
 /// One connection to the guest's synthetic writer.
 struct Writer(BufReader<TcpStream>);
@@ -58,9 +59,7 @@ fn outgrow_the_secondary(first: &Engine, second: &Engine, proxy: &Proxy, writer:
     first.wait_status("the epoch is full", |it| it["paused_for"] == "epoch");
     writer.send("rest");
     proxy.heal();
-    for engine in [second, first] {
-        engine.wait_error("the secondary has too little memory");
-    }
+    first.wait_error(REFUSAL);
     assert_eq!(second.status()["state"], "in-sync");
 }
 
@@ -76,6 +75,8 @@ fn secondary_resyncs_if_the_checkpoint_after_an_outage_does_not_fit() {
 
         // The supervisor enters solo mode, and the resync sends only the changed pages.
         outgrow_the_secondary(&first, &second, &proxy, &mut writer);
+        // The secondary limits the rate of its reports, so it may not report the next refusal.
+        second.wait_error(REFUSAL);
         run_unprotected(&first, 2);
         let _replies = [writer.reply(), writer.reply()];
         first.wait_state("protected");
