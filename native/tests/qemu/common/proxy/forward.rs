@@ -2,6 +2,7 @@
 
 use std::io::{self, BufReader, Write};
 use std::net::{Shutdown, TcpStream};
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
@@ -36,14 +37,15 @@ pub(super) fn forward(
     let secondary = connect_from(from, upstream.parse().expect("an address"))?;
     let secondary = Endpoint::connect(secondary, key.clone())?;
     let primary = Endpoint::accept(primary, key)?;
+    // Both sockets must close on return. A shutdown alone does not wake a sender that is blocked on a full window.
+    let sockets =
+        [&primary, &secondary].map(|it| Arc::new(it.socket().try_clone().expect("a descriptor")));
     {
         let mut state = shared.lock();
         if state.closed || state.stop {
             return Ok(());
         }
-        for endpoint in [&primary, &secondary] {
-            state.connections.push(endpoint.socket().try_clone()?);
-        }
+        state.connections.extend(sockets.iter().map(Arc::downgrade));
     }
     let disconnect = || {
         let _ = primary.socket().shutdown(Shutdown::Both);

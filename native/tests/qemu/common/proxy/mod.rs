@@ -6,7 +6,7 @@ mod frame;
 
 use std::collections::HashSet;
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
@@ -48,7 +48,7 @@ struct State {
     heartbeats: usize,
     acks: usize,
     offered: bool,
-    connections: Vec<TcpStream>,
+    connections: Vec<Weak<TcpStream>>,
 }
 
 /// A message of the guest power-off exchange.
@@ -258,7 +258,7 @@ impl Drop for Proxy {
 }
 
 fn close_connections(state: &mut State) {
-    for connection in state.connections.drain(..) {
+    for connection in state.connections.drain(..).filter_map(|it| it.upgrade()) {
         let _ = connection.shutdown(Shutdown::Both);
     }
 }
