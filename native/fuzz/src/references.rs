@@ -3,9 +3,7 @@
 use kemari_engine::disk::Writes;
 use kemari_engine::wire::limits::PAGE_BYTES;
 use kemari_engine::wire::references::{BlockHasher, ReadRequest, Reference};
-use kemari_engine::wire::{
-    ControlKind, Format, Known, Outgoing, PageBatch, SendState, TransactionHeader,
-};
+use kemari_engine::wire::{ControlKind, Known, Outgoing, PageBatch, SendState, TransactionHeader};
 
 use crate::ports::{PAGES, REFERENCE_KEY};
 
@@ -33,13 +31,7 @@ pub fn third_epoch() -> Vec<u8> {
     let mut batch = PageBatch::default();
     batch.restart();
     batch.add(20, 0, &block, Known::Nothing, || refer(PAGES));
-    batch.seal(
-        &block,
-        Format {
-            codec: None,
-            has_checksums: true,
-        },
-    );
+    batch.seal(&block, None);
     encoder.batch(&batch, &block);
     encoder.device_state(&block, 0..90, None);
     let mut writes = Writes::new(1);

@@ -61,10 +61,6 @@ impl Transport for Channel {
         wait_until_ready(self.socket(), PollFlags::IN, timeout).map(drop)
     }
 
-    fn is_authenticated(&self) -> bool {
-        matches!(self, Self::Secure(_))
-    }
-
     fn allow_sender_thread(&mut self) {
         if let Self::Secure(stream) = self {
             stream.allow_sender_thread();

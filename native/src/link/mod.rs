@@ -25,7 +25,7 @@ use self::send_limits::Limited;
 use crate::limits::HEARTBEAT;
 use crate::support::clock::Clock;
 use crate::sys::tcp_info::TcpInfo;
-use crate::wire::limits::{HEADER_BYTES, PROTOCOL_MIN, PROTOCOL_REFERENCES};
+use crate::wire::limits::{HEADER_BYTES, PROTOCOL_MIN};
 use crate::wire::{
     ControlKind, Encoder, Filled, FrameError, FrameReader, Outgoing, Progress, Refuse, SendState,
 };
@@ -192,16 +192,7 @@ impl<T: Transport> Link<T> {
     #[must_use]
     pub fn with_protocol(mut self, protocol: u16) -> Self {
         self.direction.set_protocol(protocol);
-        if protocol >= PROTOCOL_REFERENCES && self.transport.is_authenticated() {
-            self.direction.set_checksums(false);
-            self.reader.rely_on_transport();
-        }
         self
-    }
-
-    /// See [`SendState::set_checksums`].
-    pub fn has_checksums(&self) -> bool {
-        self.direction.has_checksums()
     }
 
     /// See [`Transport::allow_sender_thread`].

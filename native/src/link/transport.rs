@@ -23,11 +23,6 @@ pub trait Transport: Read + Write {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    /// Whether the transport detects every change of the data.
-    fn is_authenticated(&self) -> bool {
-        false
-    }
-
     /// Lets a thread encrypt and send large writes, if the transport can.
     fn allow_sender_thread(&mut self) {}
 

@@ -180,13 +180,7 @@ fn add_version_15(
     let (reference, mut batch) = (Some(Reference { source: 16, digest }), PageBatch::default());
     batch.restart();
     batch.add(5, 0, first, Known::Nothing, || reference);
-    batch.seal(
-        &[],
-        Format {
-            codec: None,
-            has_checksums: true,
-        },
-    );
+    batch.seal(&[], None);
     encoder.batch(&batch, &[]);
     let mut two_blocks = Writes::new(DISKS.len());
     two_blocks.write(1, 0, first.repeat(2).into());

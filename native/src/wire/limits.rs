@@ -12,14 +12,11 @@ pub const PROTOCOL_COMPARE: u16 = 13;
 pub const PROTOCOL_SCRUB: u16 = 14;
 /// The oldest protocol version in which a transaction may have several `Deltas` frames, also between its `Pages` frames.
 pub const PROTOCOL_BATCHES: u16 = 14;
-/// The oldest protocol version that has references, and bulk payloads without a checksum.
+/// The oldest protocol version that has references.
 pub const PROTOCOL_REFERENCES: u16 = 15;
 
 /// The newest protocol version that this engine supports.
 pub const PROTOCOL_MAX: u16 = 15;
-
-/// The checksum of a payload that TLS alone protects.
-pub const NO_CHECKSUM: u64 = 0;
 
 /// The largest window that a secondary may offer, in blocks.
 pub const MAX_WINDOW_BLOCKS: u32 = 1 << 18;

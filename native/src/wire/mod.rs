@@ -48,7 +48,7 @@
 //! other connections or engine instances. Any violation closes the connection and changes nothing (invariant I4).
 //!
 //! TLS 1.3 (`link/secure`) encrypts and authenticates the connection unless the user selects plain TCP. The checksums detect
-//! corruption but provide no security. TLS detects corruption too, so bulk payloads have no checksum under TLS.
+//! corruption but provide no security. Under TLS, they still detect corruption in the engines' own buffers.
 //!
 //! `Deltas` and `DeviceDelta` refer only to data committed on the same connection, so a new connection has no delta bases.
 //! Each delta carries the hash of its base, which the secondary verifies before the ack. Bulk payloads may be compressed
@@ -86,7 +86,7 @@
 //! | 12 | version negotiation; only the guest-visible part of the fingerprint must match; `DefinitionRequest`, `Definition`, `BootFileRequest`, `BootFile` (`link/transfer.rs`) |
 //! | 13 | discard entries in `DiskWrites`; `DriveChange`, `DriveChangeResult`, `DriveChangeCommit`, `DriveChangeCancel` (`role/primary/drive_change.rs`); `DiskChanges` (`disk/changes/record.rs`); `Follow`, `Candidate`, `Matched`, `Unmatched` (`compare.rs`); the machine may have a TPM |
 //! | 14 | `Addresses` (`addresses.rs`); `ScrubRequest`, `ScrubDigests` (`scrub.rs`); several `Deltas` frames, also between `Pages` frames (`page_batch.rs`) |
-//! | 15 | `ReferenceKey`, `References`, `Blocks`, `ReadRequest`, `ReadDigests` and references in `DiskWrites` (`references.rs`); under TLS, a payload checksum of 0 means none |
+//! | 15 | `ReferenceKey`, `References`, `Blocks`, `ReadRequest`, `ReadDigests` and references in `DiskWrites` (`references.rs`) |
 
 pub mod addresses;
 pub mod compare;
@@ -138,7 +138,7 @@ pub use hello::{
 pub use negotiation::{NoCommonVersion, negotiate};
 pub use outgoing::{Outgoing, Progress};
 pub use outputs::{OutputsError, Packets};
-pub use page_batch::{Added, Format, Known, PageBatch};
+pub use page_batch::{Added, Known, PageBatch};
 pub use pages::{Content, PageRun, PageRuns, PagesError};
 pub use reader::{Filled, FrameReader};
 pub use resolver::Sources;

@@ -35,15 +35,6 @@ pub struct Added {
     pub is_new: bool,
 }
 
-/// How the payloads of a batch are sealed.
-#[derive(Debug, Clone, Copy)]
-pub struct Format {
-    /// The codec, or `None` for no compression.
-    pub codec: Option<Codec>,
-    /// See [`SendState::set_checksums`](super::SendState::set_checksums).
-    pub has_checksums: bool,
-}
-
 /// The form in which a payload is sent.
 #[derive(Debug, Default)]
 pub(super) struct Seal {
@@ -144,11 +135,11 @@ impl PageBatch {
     }
 
     /// Compresses the payloads and computes their checksums. No page may follow.
-    pub fn seal(&mut self, body: &[u8], format: Format) {
+    pub fn seal(&mut self, body: &[u8], codec: Option<Codec>) {
         let Plain { table, whole, .. } = &mut self.plain;
         whole.close_run(table);
         table[..4].copy_from_slice(&whole.runs().to_le_bytes());
-        self.compressor.choose(format.codec);
+        self.compressor.choose(codec);
         for ((kind, plain), seal) in self.plain.payloads(body).zip(&mut self.seals) {
             seal.codec = None;
             if kind.may_be_compressed()
@@ -158,7 +149,7 @@ impl PageBatch {
                 seal.codec = Some(codec);
                 payload.clone_into(&mut seal.compressed);
             }
-            seal.checksum = seal.payload(plain).checksum(format.has_checksums);
+            seal.checksum = seal.payload(plain).checksum();
         }
     }
 

@@ -4,8 +4,6 @@ use std::ops::Range;
 
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
-use super::limits::NO_CHECKSUM;
-
 /// The bytes of `head`, followed by the `ranges` of `body`.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Payload<'a> {
@@ -30,9 +28,8 @@ impl<'a> Payload<'a> {
         self.parts().map(<[u8]>::len).sum()
     }
 
-    pub(super) fn checksum(self, is_wanted: bool) -> u64 {
+    pub(super) fn checksum(self) -> u64 {
         match (self.head, self.ranges) {
-            _ if !is_wanted => NO_CHECKSUM,
             (head, []) => xxh3_64(head),
             ([], [range]) => xxh3_64(&self.body[range.clone()]),
             _ => {

@@ -6,7 +6,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::compression::PayloadDecompressor;
 use super::frame::{Frame, FrameError, Header};
-use super::limits::{HEADER_BYTES, MAX_FRAME_BYTES, NO_CHECKSUM, READ_MIN_BYTES, READER_BYTES};
+use super::limits::{HEADER_BYTES, MAX_FRAME_BYTES, READ_MIN_BYTES, READER_BYTES};
 use super::session::NO_SESSION;
 use crate::support::fault::{Fault, is_injected};
 
@@ -31,8 +31,6 @@ pub struct FrameReader {
     end: usize,
     session: u64,
     next_sequence: u64,
-    /// The transport detects corruption, so a payload may lack its checksum.
-    is_authenticated: bool,
     failed: Option<FrameError>,
     decompressor: PayloadDecompressor,
 }
@@ -57,7 +55,6 @@ impl FrameReader {
             end: 0,
             session: NO_SESSION,
             next_sequence: 0,
-            is_authenticated: false,
             failed: None,
             decompressor: PayloadDecompressor::default(),
         }
@@ -66,11 +63,6 @@ impl FrameReader {
     /// Requires this session ID in all subsequent frames.
     pub fn join(&mut self, session: u64) {
         self.session = session;
-    }
-
-    /// Accepts payloads without a checksum from now on.
-    pub fn rely_on_transport(&mut self) {
-        self.is_authenticated = true;
     }
 
     /// Returns the whole frames that [`Self::next`] has yet to verify and return. Use them only as hints.
@@ -170,12 +162,7 @@ impl FrameReader {
         let Some(payload) = rest.get(..header.payload_len as usize) else {
             return Ok(None);
         };
-        let is_unchecked = self.is_authenticated && expected == NO_CHECKSUM;
-        let found = if is_unchecked {
-            expected
-        } else {
-            xxh3_64(payload)
-        };
+        let found = xxh3_64(payload);
         if found != expected {
             return Err(FrameError::PayloadChecksum {
                 kind,

@@ -1,7 +1,7 @@
 //! Under link faults, the secondary applies only complete transactions (I4) and misses no page (I5).
 
 use crate::common::client::{Traffic, guest_command};
-use crate::common::engine::{Engine, plain, proxied_spec};
+use crate::common::engine::{Engine, proxied_spec};
 use crate::common::proxy::{Fault, Proxy};
 use crate::common::ram::{Ram, switch_over_with_equal_ram};
 use crate::common::random::Random;
@@ -13,9 +13,8 @@ fn corrupt_transaction_leaves_the_replica_unchanged_and_loses_no_page() {
     in_guest_lab(|lab| {
         let mut random = Random::new();
         let (to_first, to_second) = (Proxy::before(1), Proxy::before(2));
-        // Under TLS, the transport detects a flipped bit, and a large payload has no checksum of its own.
-        let second = Engine::start(&plain(proxied_spec(lab, 2)));
-        let first = Engine::start(&plain(proxied_spec(lab, 1)));
+        let second = Engine::start(&proxied_spec(lab, 2));
+        let first = Engine::start(&proxied_spec(lab, 1));
         first.promote("cold", 1).expect("cold");
         first.wait_state("protected");
         let mut traffic = Traffic::start();

@@ -4,7 +4,7 @@ use crate::checkpoint::block_digests::{BlockDigests, PageDigests};
 use crate::checkpoint::{DeltaCache, ReferenceIndex};
 use crate::limits::PAGE_BYTES;
 use crate::wire::references::Digest;
-use crate::wire::{Added, Format, Known, PageBatch};
+use crate::wire::{Added, Codec, Known, PageBatch};
 
 /// The CPU time for a page on both nodes, expressed in bytes on the link.
 const PAGE_COST: usize = 512;
@@ -18,7 +18,7 @@ pub(super) struct Input<'a> {
     /// Every page gets digests. Otherwise only a page that gains from its digests keeps them.
     pub(super) creates_digests: bool,
     pub(super) references: Option<&'a ReferenceIndex>,
-    pub(super) format: Format,
+    pub(super) codec: Option<Codec>,
 }
 
 /// What the encoding of one page has shown.
@@ -81,6 +81,6 @@ impl Lane {
                 cost: PAGE_COST + bytes,
             });
         }
-        self.batch.seal(input.body, input.format);
+        self.batch.seal(input.body, input.codec);
     }
 }

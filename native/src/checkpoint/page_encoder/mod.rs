@@ -29,7 +29,7 @@ use crate::limits::Sizes;
 use crate::support::fault::{Fault, is_injected};
 use crate::support::page_set::PageSet;
 use crate::sys::affinity;
-use crate::wire::{Format, PageBatch};
+use crate::wire::{Codec, PageBatch};
 
 /// A checkpoint with fewer batches wakes no worker.
 const PARALLEL_MIN_BATCHES: usize = 4;
@@ -139,7 +139,7 @@ impl PageEncoder {
     pub fn encode(
         &mut self,
         staging: &Staging,
-        format: Format,
+        codec: Option<Codec>,
         creates_digests: bool,
         mut send: impl FnMut(&PageBatch),
     ) -> NewPages {
@@ -160,7 +160,7 @@ impl PageEncoder {
                 digests,
                 creates_digests,
                 references: self.references.as_ref(),
-                format,
+                codec,
             };
             filling.resize_with(filling.len().max(width), Lane::default);
             let filled = if let Some(pool) = pool {

@@ -68,11 +68,7 @@ impl Pair {
         let mut frames = state.encoder(&mut outgoing);
         frames.begin(1, 1, &TransactionHeader::default());
         let creates_digests = self.encoder.prepare(&self.staging, |_| self.has_room);
-        let format = Format {
-            codec,
-            has_checksums: true,
-        };
-        (self.encoder).encode(&self.staging, format, creates_digests, |batch| {
+        (self.encoder).encode(&self.staging, codec, creates_digests, |batch| {
             frames.batch(batch, body);
         });
         frames.device_state(body, 0..1, None);

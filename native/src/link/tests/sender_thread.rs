@@ -1,8 +1,6 @@
-//! The sender thread, and payloads without a checksum.
+//! The sender thread.
 
 use super::*;
-use crate::wire::limits::{NO_CHECKSUM, PROTOCOL_REFERENCES};
-use crate::wire::{CapturedRun, FrameKind};
 
 fn payload(number: usize) -> Vec<u8> {
     vec![number.to_le_bytes()[0]; [60_000, 3][number % 2]]
@@ -56,40 +54,5 @@ fn a_closed_link_ends_the_thread_on_either_side() {
     while sender.flush(&[]).is_ok() {
         (sender.encoder()).control(ControlKind::Input, 0, 0, &payload(0));
         assert!(ready(&sender), "the failure wakes the event loop");
-    }
-}
-
-#[test]
-fn only_tls_with_a_recent_peer_replaces_the_checksum() {
-    let folder = folder();
-    for (choice, protocol, has_checksum) in [
-        (tls(folder.path(), 1), PROTOCOL_REFERENCES, false),
-        (tls(folder.path(), 1), PROTOCOL_REFERENCES - 1, true),
-        (TransportChoice::Plain, PROTOCOL_REFERENCES, true),
-    ] {
-        let (sender, receiver) = links(&choice);
-        let [mut sender, mut receiver] = [sender, receiver].map(|it| it.with_protocol(protocol));
-        let (body, run) = (
-            [7; 4096],
-            CapturedRun {
-                first_page: 0,
-                pages: 1,
-                body_offset: 0,
-            },
-        );
-        sender.encoder().sync_pages(1, 1, &body, &[run]);
-        assert_eq!(sender.flush(&body).expect("flush"), Progress::Done);
-        while receiver.reader.peek().next().is_none() {
-            assert!(ready(&receiver));
-            receiver.fill().expect("fill");
-        }
-        let header = receiver
-            .reader
-            .next()
-            .expect("valid")
-            .expect("whole")
-            .header;
-        assert_eq!(header.kind, FrameKind::SyncPages);
-        assert_eq!(header.payload_checksum != NO_CHECKSUM, has_checksum);
     }
 }

@@ -7,7 +7,7 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 use super::super::compression::Codec;
 use super::super::disk_writes::EncodedEntry;
 use super::super::frame::{FrameKind, Header};
-use super::super::limits::{HEADER_BYTES, MAX_PAYLOAD, NO_CHECKSUM};
+use super::super::limits::{HEADER_BYTES, MAX_PAYLOAD};
 use super::super::payload::Payload;
 use super::{Encoder, EpochId};
 
@@ -81,11 +81,7 @@ impl Encoder<'_> {
                 (Some(codec), compressed_bytes, checksum)
             } else {
                 let head = &self.outgoing.head[payload_at..];
-                (
-                    None,
-                    plain_bytes,
-                    Payload { head, body, ranges }.checksum(self.direction.has_checksums),
-                )
+                (None, plain_bytes, Payload { head, body, ranges }.checksum())
             };
         self.finish(kind, codec, epoch_id, header_at, payload_bytes, checksum);
         if codec.is_none() {
@@ -116,13 +112,9 @@ impl Encoder<'_> {
             parts().for_each(|part| self.outgoing.head.extend_from_slice(part));
             return self.finish_bulk(kind, epoch_id, header_at, &[], &[]);
         }
-        let checksum = if self.direction.has_checksums {
-            let mut hasher = Xxh3::new();
-            parts().for_each(|part| hasher.update(part));
-            hasher.digest()
-        } else {
-            NO_CHECKSUM
-        };
+        let mut hasher = Xxh3::new();
+        parts().for_each(|part| hasher.update(part));
+        let checksum = hasher.digest();
         self.finish(kind, None, epoch_id, header_at, payload_bytes, checksum);
         for entry in entries {
             self.outgoing.head.extend_from_slice(&entry.header);

@@ -69,7 +69,6 @@ struct EpochId {
 pub struct SendState {
     session: u64,
     protocol: u16,
-    has_checksums: bool,
     next_sequence: u64,
     open: Option<EpochId>,
     tally: Tally,
@@ -91,7 +90,6 @@ impl SendState {
         Self {
             session: NO_SESSION,
             protocol: super::limits::PROTOCOL_MAX,
-            has_checksums: true,
             next_sequence: 0,
             open: None,
             tally: Tally::new(),
@@ -110,16 +108,6 @@ impl SendState {
     /// Restricts all subsequent frames to version `protocol`.
     pub fn set_protocol(&mut self, protocol: u16) {
         self.protocol = protocol;
-    }
-
-    /// Selects whether bulk payloads have a checksum.
-    pub fn set_checksums(&mut self, has_checksums: bool) {
-        self.has_checksums = has_checksums;
-    }
-
-    /// See [`Self::set_checksums`].
-    pub fn has_checksums(&self) -> bool {
-        self.has_checksums
     }
 
     /// The protocol version of the connection.

@@ -9,10 +9,8 @@ use super::encoding::Encoded;
 use super::spare_memory::may_queue;
 use super::{Capture, Checkpoints};
 use crate::checkpoint::{NewPages, SyncMode};
-use crate::link::Link;
 use crate::role::primary::{Engine, Fatal, Peer, Ports};
 use crate::support::fault::{Fault, is_injected};
-use crate::wire::Format;
 use crate::wire::limits::PROTOCOL_BATCHES;
 
 /// Queued bytes of an unfinished transaction that are worth a write of their own. Each write costs a system call, a TLS record
@@ -111,11 +109,8 @@ impl<P: Ports> Checkpoints<'_, P> {
         } else {
             let creates_digests =
                 encoder.prepare(staging, |bytes| digest_memory.allows(engine, bytes));
-            let format = Format {
-                codec: costs.chooser.codec(),
-                has_checksums: peer.link().is_none_or(Link::has_checksums),
-            };
-            encoder.encode(staging, format, creates_digests, |batch| {
+            let codec = costs.chooser.codec();
+            encoder.encode(staging, codec, creates_digests, |batch| {
                 if let Some(link) = peer.sender() {
                     link.encoder().batch(batch, staging.body());
                 }
