@@ -11,6 +11,8 @@
 #include "load.h"
 
 enum { BURN_STEPS = 1 << 16 };
+/* The writer makes up for a pause of at most this length. A longer burst would exceed the limit of an epoch between two scans. */
+enum { CATCH_UP_MS = 200 };
 
 static unsigned char *dirty_area;
 static unsigned long dirty_written;
@@ -64,8 +66,8 @@ void dirty_some(void)
 	static long last_ms, pending_thousandths;
 	long now = now_ms(), elapsed_ms = now - last_ms;
 
-	if (elapsed_ms > 1000)
-		elapsed_ms = 1000;
+	if (elapsed_ms > CATCH_UP_MS)
+		elapsed_ms = CATCH_UP_MS;
 	last_ms = now;
 	pending_thousandths += rate * elapsed_ms;
 	dirty_now(pending_thousandths / 1000);
