@@ -4,13 +4,15 @@ import { ask } from '../../lab/kemari/guest-shell.js';
 import { createCommand } from '../../lab/kemari/resource.js';
 import { setUpWitnesses } from '../../lab/kemari/witness.js';
 import { startPcsd } from '../../lab/pcsd.js';
+import { duringSlowAction } from '../../lab/slow-action.js';
 import { COUNTER_PORT } from '../../lab/traffic/traffic.js';
 import { kemari, outputOf } from '../operations/disk-commands.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
+import { FileCopies } from './file-copies.js';
 import { underLoad, upgradeNode } from './procedure.js';
-import { failOverTo, install, startPrevious } from './releases.js';
+import { engineRelease, failOverTo, install, startPrevious } from './releases.js';
 
-test('a rolling upgrade of a busy guest from 0.6.0, with a power cut in each direction while the releases are mixed', async (context) => {
+test('a rolling upgrade from 0.6.0 of a guest that copies files, with a power cut in each direction while the releases are mixed', async (context) => {
   const guest = await startPrevious(
     context,
     '0.6.0',
@@ -26,8 +28,14 @@ test('a rolling upgrade of a busy guest from 0.6.0, with a power cut in each dir
   };
   await setUpWitnesses(lab);
   await startPcsd(lab);
-  await underLoad(guest, async (settle) => {
+  await underLoad(guest, async (settleRequests) => {
     await tune('n1');
+    const copies = await FileCopies.start(lab);
+    const settle = async () => {
+      const primary = await settleRequests();
+      await copies.expectProgress();
+      return primary;
+    };
     // The pool exceeds the delta cache. See test/guests/small/pool.h.
     expect(await ask(lab, COUNTER_PORT, 'pool 96')).toBe('pool 96');
     expect(await ask(lab, COUNTER_PORT, 'mix 96 4000')).toMatch(/^mix \d/);
@@ -35,7 +43,15 @@ test('a rolling upgrade of a busy guest from 0.6.0, with a power cut in each dir
     await upgradeNode(guest, newer, (node) => install(guest, node));
     await settle();
     await tune(newer);
-    await failOverTo(guest, settle, newer, 'current');
+    await guest.armed();
+    await duringSlowAction(lab, newer, async () => {
+      await lab.power.crash(older);
+      await guest.state(newer, ['solo'], 45_000);
+      await copies.expectProgress();
+    });
+    await guest.promotedOn(newer);
+    expect(await settle()).toBe(newer);
+    expect(await engineRelease(guest, newer)).toBe('current');
     await expectEqualRam(newer);
     await failOverTo(guest, settle, older, '0.6.0');
     await upgradeNode(guest, older, (node) => install(guest, node));
@@ -43,6 +59,8 @@ test('a rolling upgrade of a busy guest from 0.6.0, with a power cut in each dir
     expect(await guest.armed()).toMatchObject({ primary: newer });
     await expectEqualRam(newer);
     expect(await ask(lab, COUNTER_PORT, 'verify')).toBe('verify 1');
+    await copies.stop();
+    expect(outputOf(await kemari(guest, newer, 'verify', '--json'))).toMatchObject({ equal: true });
   });
   expect(await guest.coldBoots()).toBe(1);
 });

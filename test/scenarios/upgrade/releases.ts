@@ -13,15 +13,17 @@ export const PREVIOUS = 'cache/previous-release';
 
 /** Includes settings that release 0.1.0 accepts but does not pass to QEMU. */
 const xmlWith = (image: string): string =>
-  domainXml({ disk: { source: image } }).replace(
-    '<devices>',
-    `<clock offset='utc'><timer name='rtc' tickpolicy='catchup'/><timer name='pit' tickpolicy='delay'/></clock>
+  domainXml({ disk: { source: image } })
+    .replace('</cmdline>', ' kemari.shell=1</cmdline>')
+    .replace(
+      '<devices>',
+      `<clock offset='utc'><timer name='rtc' tickpolicy='catchup'/><timer name='pit' tickpolicy='delay'/></clock>
   <pm><suspend-to-mem enabled='no'/><suspend-to-disk enabled='no'/></pm>
   <on_crash>destroy</on_crash>
   <devices>
     <rng model='virtio'><backend model='random'>/dev/urandom</backend></rng>
     <video><model type='vga'/></video>`,
-  );
+    );
 
 /** Starts a cluster on which `release` protects a guest. */
 export async function startPrevious(
