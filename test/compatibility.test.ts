@@ -13,6 +13,7 @@ import { overview } from '../src/cli/help.js';
 import { pathsOf, type ResourcePaths } from '../src/common/paths.js';
 import { readDomain } from '../src/domain/read-domain.js';
 import { engineStatus } from '../src/engine/messages.js';
+import { readStoredClaim } from '../src/ownership/claim.js';
 import { exitCodeOf } from '../src/pacemaker/exit-codes.js';
 import { constraintId } from '../src/pacemaker/fencing-constraint.js';
 import { metadataXml } from '../src/pacemaker/metadata.js';
@@ -24,6 +25,7 @@ import { readChangedMedia } from '../src/state/changed-media.js';
 import { DurableStore } from '../src/state/durable-state.js';
 import { readForcedBoot } from '../src/state/forced-boot.js';
 import { readSettingsRecord } from '../src/state/settings-record.js';
+import { RamMismatches } from '../src/supervisor/health/ram-mismatches.js';
 import { attributeName, NODE_ATTRIBUTES, type AttributeKey } from '../src/common/node-attributes.js';
 import { readWitnessKey } from '../src/witness/key.js';
 import { RELEASES, lostFields, released, releasedPath } from './fixtures/released.js';
@@ -49,6 +51,10 @@ test.for([
   ['0.5.0', 'n2', 'state.json', readState],
   ['0.5.0', 'n1', 'settings.json', readSettings],
   ['0.5.0', 'n2', 'settings.json', readSettings],
+  ['0.6.0', 'n1', 'state.json', readState],
+  ['0.6.0', 'n2', 'state.json', readState],
+  ['0.6.0', 'n1', 'settings.json', readSettings],
+  ['0.6.0', 'n2', 'settings.json', readSettings],
 ] as const)('release %s: %s/%s loads with all its fields', async ([release, node, file, read]) => {
   const paths = pathsOf(node, { KEMARI_STATE_DIR: releasedPath(release) });
   expect(await read(paths)).toEqual(JSON.parse(released(release, `${node}/${file}`)));
@@ -61,6 +67,21 @@ test('release 0.5.0: state.json keeps its reference to a journal', async () => {
   await cp(join(releasedPath('0.5.0'), 'journal'), paths.state_dir, { recursive: true });
   await writeFile(paths.journal, gunzipSync(await readFile(`${paths.journal}.gz`)));
   expect(await readState(paths)).toEqual(JSON.parse(released('0.5.0', 'journal/state.json')));
+});
+
+test.for(['n1', 'n2'])('release 0.6.0: %s/disk-claim.json loads with all its fields', async (node) => {
+  const paths = pathsOf(node, { KEMARI_STATE_DIR: releasedPath('0.6.0') });
+  const stored = JSON.parse(released('0.6.0', `${node}/disk-claim.json`)) as object;
+  expect(await readStoredClaim(paths)).toEqual({ ...stored, is_held: false });
+});
+
+test('release 0.6.0: ram-mismatches.json loads with all its fields', async () => {
+  const folder = await mkdtemp(join(tmpdir(), 'kemari-released-'));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  const [file, stored] = [join(folder, 'ram-mismatches.json'), released('0.6.0', 'n1/ram-mismatches.json')];
+  await writeFile(file, stored);
+  expect(await new RamMismatches(folder).clear()).toBe(3);
+  expect(JSON.parse(await readFile(file, 'utf8'))).toEqual({ ...(JSON.parse(stored) as object), pages: 0 });
 });
 
 test('release 0.4.0: .selftest.json loads with all its fields', async () => {
@@ -77,20 +98,23 @@ test('release 0.4.0: witness.key loads and keeps its ID', async () => {
   expect((await readWitnessKey(path)).id).toBe('bcb3c9ddb01fa914');
 });
 
-test.for(['0.1.0', '0.3.0', '0.4.0', '0.5.0'] as const)(
+test.for(['0.1.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0'] as const)(
   'release %s: the domain XML is accepted',
   (release) => {
     expect(() => readDomain(released(release, 'vm1.xml'), 'vm1.xml')).not.toThrow();
   },
 );
 
-test.for(['0.3.0', '0.4.0', '0.5.0'] as const)('release %s: the help still lists each command', (release) => {
-  const listed = (help: string) =>
-    commands.map(({ name }) => name).filter((name) => help.split(/\s+/).includes(name));
-  const before = listed(released(release, 'help.txt'));
-  expect(before).toContain('status');
-  expect(listed(overview(groups, commands))).toEqual(expect.arrayContaining(before));
-});
+test.for(['0.3.0', '0.4.0', '0.5.0', '0.6.0'] as const)(
+  'release %s: the help still lists each command',
+  (release) => {
+    const listed = (help: string) =>
+      commands.map(({ name }) => name).filter((name) => help.split(/\s+/).includes(name));
+    const before = listed(released(release, 'help.txt'));
+    expect(before).toContain('status');
+    expect(listed(overview(groups, commands))).toEqual(expect.arrayContaining(before));
+  },
+);
 
 const releasedCommands = v.array(
   v.object({

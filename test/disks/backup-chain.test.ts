@@ -94,26 +94,29 @@ test('a chain is restored, and only its overlays have the version that release 0
   expect(await readManifest(path('c'))).toMatchObject({ version: 2, base: '../b' });
 });
 
-test.for(['0.3.0', '0.4.0', '0.5.0'] as const)('a chain of release %s is restored', async (release) => {
-  await execa('tar', ['-xzf', releasedPath(release, 'backups.tar.gz'), '-C', root]);
-  for (const name of ['full', 'incremental'])
-    expect(await readManifest(path(name))).toEqual(
-      JSON.parse(await readFile(path(`${name}/backup.json`), 'utf8')),
+test.for(['0.3.0', '0.4.0', '0.5.0', '0.6.0'] as const)(
+  'a chain of release %s is restored',
+  async (release) => {
+    await execa('tar', ['-xzf', releasedPath(release, 'backups.tar.gz'), '-C', root]);
+    for (const name of ['full', 'incremental'])
+      expect(await readManifest(path(name))).toEqual(
+        JSON.parse(await readFile(path(`${name}/backup.json`), 'utf8')),
+      );
+    const backup = await StoredBackup.open(path('incremental'));
+    try {
+      await backup.verify(['vda', 'tpm'], signal, report);
+      for (const disk of ['vda', 'tpm'])
+        await execa('qemu-img', ['convert', backup.image(disk).source, path(disk)]);
+    } finally {
+      await backup.close();
+    }
+    expect(warnings).toEqual([]);
+    expect(sha256(await readFile(path('vda')))).toBe(
+      'a42f96542940f3160fc913cbc199d0b146e5d1ba4af114af0ec47a50108cd48b',
     );
-  const backup = await StoredBackup.open(path('incremental'));
-  try {
-    await backup.verify(['vda', 'tpm'], signal, report);
-    for (const disk of ['vda', 'tpm'])
-      await execa('qemu-img', ['convert', backup.image(disk).source, path(disk)]);
-  } finally {
-    await backup.close();
-  }
-  expect(warnings).toEqual([]);
-  expect(sha256(await readFile(path('vda')))).toBe(
-    'a42f96542940f3160fc913cbc199d0b146e5d1ba4af114af0ec47a50108cd48b',
-  );
-  await execa('qemu-img', ['compare', path('incremental/tpm.qcow2'), path('tpm')]);
-});
+    await execa('qemu-img', ['compare', path('incremental/tpm.qcow2'), path('tpm')]);
+  },
+);
 
 test.each<[string, () => Promise<unknown>]>([
   ['a/vda.img does not match its checksum', () => patch('a/vda.img', 7, 'X')],

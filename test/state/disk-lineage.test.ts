@@ -73,10 +73,11 @@ test.for([true, false])(
   },
 );
 
-// Both samples are of generation 2. The record of 0.4.0 has no generation, so it never expires.
+// All samples are of generation 2. The record of 0.4.0 has no generation, so it never expires.
 test.for([
   ['0.4.0', 6],
   ['0.5.0', 2],
+  ['0.6.0', 2],
 ] as const)(
   'the record of release %s matches its bitmap, and reveals a replaced disk',
   async ([release, generation]) => {

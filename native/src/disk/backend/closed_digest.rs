@@ -107,6 +107,35 @@ fn digest(disk: &Location) -> io::Result<String> {
 mod tests {
     use super::*;
 
+    /// The first line describes the original files, so the test replaces it.
+    #[test]
+    fn released_record_accepts_only_its_own_image() {
+        let released =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../test/fixtures/released/0.6.0/n2");
+        let stored = fs::read_to_string(released.join("vda.closed")).expect("read the fixture");
+        let (first_line, digest) = stored.split_once('\n').expect("two lines");
+        let folder = tempfile::tempdir().expect("a folder");
+        let [image, bitmap] = ["disk", "vda.marks"].map(|name| folder.path().join(name));
+        let mut zcat = Command::new("zcat");
+        let mut contents = zcat
+            .arg(released.join("vm1.img.gz"))
+            .output()
+            .expect("zcat")
+            .stdout;
+        fs::write(&bitmap, "").expect("write the bitmap");
+        for is_rewritten in [false, true] {
+            fs::write(&image, &contents).expect("write the image");
+            let subject = subject(&image, &bitmap).expect("describe the files");
+            // The file system may lack birth times.
+            let form = |line: &str| line.replace(char::is_numeric, "").replace(" of .", "");
+            assert_eq!(form(subject.trim_end()), form(first_line));
+            fs::write(record_of(&bitmap), subject + digest).expect("write the record");
+            let found = was_rewritten(&Location::Raw(image.clone()), &bitmap).expect("check");
+            assert_eq!(found, is_rewritten);
+            contents[0] ^= 1;
+        }
+    }
+
     #[test]
     fn the_probe_gives_up_on_a_disk_that_hangs() {
         let folder = tempfile::tempdir().expect("a folder");

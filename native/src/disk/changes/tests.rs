@@ -151,6 +151,12 @@ fn released_record_still_loads() {
         Uuid::from_u128(0x09cc_655b_ecc0_4edd_923b_690c_e497_44b6),
         Uuid::from_u128(0x4967_05cb_c4bf_479c_b15c_9734_6925_fc94),
     );
+    check_released_record(
+        "0.6.0",
+        2,
+        Uuid::from_u128(0x1951_9de4_3e1f_4a02_b6e4_3787_c4a7_aea5),
+        Uuid::from_u128(0xcda6_9800_dfd8_4779_80cd_798f_ed01_bb87),
+    );
 }
 
 /// The stamp depends on the original image file, so this function gives the released file the stamp of a new image.

@@ -261,6 +261,8 @@ fn released_bitmaps_still_load() {
     let fourth_tpm_id = "81ac2403-9f58-8f4b-97e3-674a2627db63";
     let fifth_id = "6029c77b-7198-8fb0-9e9c-b90601117130";
     let fifth_tpm_id = "5ff98e1f-08c5-856d-8ce4-fc734db15f3c";
+    let sixth_id = "90196f69-a353-8783-b2a7-e6f812c31041";
+    let sixth_tpm_id = "95f289be-dcca-81de-b286-9d8fb19bfde6";
     for (path, id, bytes, parts, dirty_parts) in [
         ("0.1.0/n1/vda.marks", first_id, 16 << 20, 256, 256),
         ("0.1.0/n2/vda.marks", first_id, 16 << 20, 256, 0),
@@ -276,6 +278,10 @@ fn released_bitmaps_still_load() {
         ("0.5.0/n1/tpm.marks", fifth_tpm_id, 512 << 10, 8, 8),
         ("0.5.0/n2/vda.marks", fifth_id, 1 << 20, 16, 0),
         ("0.5.0/n2/tpm.marks", fifth_tpm_id, 512 << 10, 8, 8),
+        ("0.6.0/n1/vda.marks", sixth_id, 1 << 20, 16, 16),
+        ("0.6.0/n1/tpm.marks", sixth_tpm_id, 512 << 10, 8, 8),
+        ("0.6.0/n2/vda.marks", sixth_id, 1 << 20, 16, 1),
+        ("0.6.0/n2/tpm.marks", sixth_tpm_id, 512 << 10, 8, 8),
     ] {
         let file = fs::read(released.join(path)).expect("read the fixture");
         let (page, bits) = file.split_first_chunk().expect("header page");
