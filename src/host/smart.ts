@@ -1,5 +1,4 @@
 import { readFile, rename, rm, writeFile } from 'node:fs/promises';
-import { execa } from 'execa';
 import * as v from 'valibot';
 import { bounded } from '../common/bounded.js';
 import { monotonic } from '../common/clock.js';
@@ -17,6 +16,8 @@ async function smartctl<Schema extends v.GenericSchema>(
   args: readonly string[],
   deadline: number,
 ): Promise<v.InferOutput<Schema> | 'late' | undefined> {
+  // Most monitors use the shared result.
+  const { execa } = await import('execa');
   const timeout = Math.max(Math.min(limits.smart_ms, (deadline - monotonic()) / 2), 1);
   const options = { reject: false, timeout, maxBuffer: limits.cib_bytes } as const;
   const child = execa('smartctl', ['--json=c', ...args], options);

@@ -1,5 +1,6 @@
 import { mkdtemp, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { build } from 'esbuild';
 import { expect, onTestFinished, test } from 'vitest';
 import { bundle } from '../../packaging/build/bundle.mjs';
 
@@ -20,4 +21,16 @@ test('the entry bundle is small and has no dependencies', async () => {
     'node_modules/yargs/',
   ])
     expect(program.some((source) => source.startsWith(part))).toBe(true);
+});
+
+test('a deep monitor without scripts loads neither execa nor the XML parser', async () => {
+  const entry = 'src/actions/monitor/deep.ts';
+  const options = { bundle: true, platform: 'node', format: 'esm', packages: 'external' } as const;
+  const { metafile } = await build({ ...options, entryPoints: [entry], metafile: true, write: false });
+  const loaded = new Set([entry]);
+  for (const source of loaded)
+    for (const { path, kind } of metafile.inputs[source]?.imports ?? [])
+      if (kind === 'import-statement') loaded.add(path);
+  expect(loaded).toContain('src/host/smart.ts');
+  expect([...loaded].filter((source) => /execa|xmldom/.test(source))).toEqual([]);
 });

@@ -10,7 +10,6 @@ import type { SupervisorStatus } from '../../supervisor/client/read-status.js';
 import { contextOf } from '../context.js';
 import { withoutRejected } from '../without-rejected.js';
 import { checkHostHealth } from './host.js';
-import { fallbackVerdict } from './fallback.js';
 import { checkGuestHealth } from './guest.js';
 import { GUEST_LEVEL, reportMonitorResult, type MonitorResult } from './index.js';
 
@@ -21,7 +20,7 @@ interface BasicResult extends MonitorResult {
 
 const HEALTHY: readonly number[] = [exitCode.ok, exitCode.promoted];
 
-/** The monitor action for OCF_CHECK_LEVEL 10 and above. */
+/** The monitor action for OCF_CHECK_LEVEL 10 and above. It recurs, so it loads the fallback, the scripts and execa only on demand. */
 export async function monitorDeep(given: Environment): Promise<number> {
   const { paths } = contextOf(given);
   const env = withoutRejected(paths.run_dir, given);
@@ -52,6 +51,6 @@ async function basicCheck(paths: ResourcePaths, env: Environment): Promise<Basic
     return { ...status.monitor, status };
   } catch (error) {
     const { code, message } = toAgentError(error, 'engine-failed');
-    return await fallbackVerdict(paths, env, { code, message });
+    return await (await import('./fallback.js')).fallbackVerdict(paths, env, { code, message });
   }
 }

@@ -11,7 +11,6 @@ import type { MonitorVerdict } from '../../supervisor/health/decide-monitor.js';
 import { canCheckGuest, isGuestFailure } from '../../supervisor/health/output-flow.js';
 import type { SupervisorStatus } from '../../supervisor/client/read-status.js';
 import { GUEST_LEVEL } from './index.js';
-import { runScripts } from './scripts.js';
 
 interface CheckContext {
   readonly env: Environment;
@@ -47,6 +46,7 @@ export async function checkGuestHealth(
     return failed(broken);
   }
   if (scripts.length > 0 && canCheckGuest(before.flow)) {
+    const { runScripts } = await import('./scripts.js');
     const began = monotonic();
     const isLate = context.deadline - began < context.budget_ms / 2;
     const shareMs = context.budget_ms / scripts.length;

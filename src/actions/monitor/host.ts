@@ -7,7 +7,6 @@ import { readHealthIndicators } from '../../host/health-indicators.js';
 import { sharedFailingDisks } from '../../host/smart.js';
 import { parameters } from '../../pacemaker/parameters.js';
 import { askSupervisor } from '../../supervisor/client/client.js';
-import { runScripts } from './scripts.js';
 
 /** Checks the hardware indicators and runs host_scripts, then reports the result to the supervisor. */
 export async function checkHostHealth(
@@ -33,7 +32,9 @@ export async function checkHostHealth(
 /** @returns the failure message, null if all scripts pass, or undefined if the result is inconclusive */
 async function runHostScripts(env: Environment, deadline: number): Promise<string | null | undefined> {
   const parsed = parameters.host_scripts.kind.parse(env['OCF_RESKEY_host_scripts'] ?? '');
-  const result = await runScripts('host_scripts', 'value' in parsed ? parsed.value : [], env, deadline);
+  if (!('value' in parsed) || parsed.value.length === 0) return null;
+  const { runScripts } = await import('./scripts.js');
+  const result = await runScripts('host_scripts', parsed.value, env, deadline);
   if (result.outcome === 'passed') return null;
   if (result.outcome === 'failed') return result.message;
   writeAll(2, `${result.message}\n`);
