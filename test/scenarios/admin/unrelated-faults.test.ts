@@ -83,7 +83,8 @@ test('a dead service is detected, and its message reaches the CIB as ASCII', asy
     WAIT,
   );
   await node.run(['rm', PORT_FILE]);
-  expect(failure.exit_reason).toBe(`monitor script ${SCRIPT} failed (exit 1): no answer from the caf?`);
+  expect(failure.exit_reason).toBe(`monitor script ${SCRIPT} failed (exit 1): no answer from the caf\uFFFD`);
+  expect(await node.run(['cibadmin', '--query', '--scope', 'status'])).toContain(String.raw`caf\ufffd`);
   await waitFor('the reboot', async () => (await guest.promotions()) === 2, WAIT);
   await guest.protected();
   await node.run(['pcs', 'resource', 'cleanup', RESOURCE]);
