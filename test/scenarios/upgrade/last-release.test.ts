@@ -7,11 +7,13 @@ import { startPcsd } from '../../lab/pcsd.js';
 import { duringSlowAction } from '../../lab/slow-action.js';
 import { COUNTER_PORT } from '../../lab/traffic/traffic.js';
 import { kemari, outputOf } from '../operations/disk-commands.js';
+import { installRemoteShell, verifyFrom } from '../operations/remote-shell.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 import { FileCopies } from './file-copies.js';
 import { underLoad, upgradeNode } from './procedure.js';
 import { engineRelease, failOverTo, install, startPrevious } from './releases.js';
 
+// Beside another test cluster, the steps take ten minutes.
 test('a rolling upgrade from 0.6.0 of a guest that copies files, with a power cut in each direction while the releases are mixed', async (context) => {
   const guest = await startPrevious(
     context,
@@ -60,7 +62,8 @@ test('a rolling upgrade from 0.6.0 of a guest that copies files, with a power cu
     await expectEqualRam(newer);
     expect(await ask(lab, COUNTER_PORT, 'verify')).toBe('verify 1');
     await copies.stop();
-    expect(outputOf(await kemari(guest, newer, 'verify', '--json'))).toMatchObject({ equal: true });
+    await installRemoteShell(guest);
+    expect(outputOf(await verifyFrom(guest, newer, '--json'))).toMatchObject({ equal: true });
   });
   expect(await guest.coldBoots()).toBe(1);
-});
+}, 1_200_000);
