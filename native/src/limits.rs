@@ -40,6 +40,8 @@ pub const SCAN_INTERVAL_MIN: Duration = Duration::from_millis(1);
 pub struct Sizes {
     /// The initial capacity of the staging area, in pages.
     pub staging_pages: usize,
+    /// How long the initial capacity must suffice before the staging area returns to it.
+    pub staging_kept: Duration,
     /// Largest device state.
     pub device_state_bytes: usize,
     /// The least number of pages in the primary's delta cache; a power of two.
@@ -71,6 +73,7 @@ impl Sizes {
     /// The production sizes.
     pub const FULL: Self = Self {
         staging_pages: STAGING_PAGES,
+        staging_kept: Duration::from_secs(60),
         device_state_bytes: DEVICE_STATE_MAX_BYTES,
         delta_cache_pages: DELTA_CACHE_PAGES,
         initial_sync_chunk_pages: INITIAL_SYNC_CHUNK_PAGES,

@@ -39,7 +39,7 @@ impl BlockDigests {
         // A request of up to 256 bytes is never short.
         getrandom(&mut key, GetRandomFlags::empty())?;
         let mut table = PrefaultedBuffer::new(1)?;
-        table.extend_lazily(pages * size_of::<PageDigests>())?;
+        table.resize_lazily(pages * size_of::<PageDigests>())?;
         Ok(Self {
             keyed: Polyval::new(&key.into()),
             table,

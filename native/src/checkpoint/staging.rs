@@ -1,4 +1,4 @@
-//! Holds captured pages and device state until the secondary has them. The buffer is prefaulted at startup, and grows only
+//! Holds captured pages and device state until the secondary has them. The buffer is prefaulted at startup, and changes its size only
 //! between checkpoints. A capture therefore allocates nothing while the guest is paused.
 
 use std::io;
@@ -45,10 +45,22 @@ impl Staging {
     /// If the allocation fails. The capacity is then unchanged.
     pub fn grow(&mut self, pages: usize) -> io::Result<()> {
         let old_bytes = self.buffer.len();
-        (self.buffer).extend_lazily(old_bytes + (pages - self.pages) * PAGE_BYTES)?;
+        (self.buffer).resize_lazily(old_bytes + (pages - self.pages) * PAGE_BYTES)?;
         self.buffer[old_bytes..].fill(0);
         self.runs.reserve(pages);
         self.pages = pages;
+        Ok(())
+    }
+
+    /// Lowers the capacity to `pages`, and forgets the most recent copy. No frame may refer to the buffer.
+    ///
+    /// # Errors
+    /// If the kernel refuses. The capacity is then unchanged.
+    pub fn shrink(&mut self, pages: usize) -> io::Result<()> {
+        let bytes = self.buffer.len() - (self.pages - pages) * PAGE_BYTES;
+        self.buffer.resize_lazily(bytes)?;
+        self.runs.clear();
+        (self.pages, self.device_state) = (pages, 0..0);
         Ok(())
     }
 
@@ -219,6 +231,23 @@ mod tests {
             let expected: Vec<_> = first.union(&second).map(|&page| (page, page, version(page))).collect();
             prop_assert_eq!(found, expected);
         }
+    }
+
+    #[test]
+    fn a_shrunk_area_has_its_initial_size_and_no_stale_copy() {
+        let mut staging = Staging::new(Sizes::FULL).expect("staging");
+        let (pages, bytes) = (staging.pages(), staging.buffer.len());
+        let mut all = PageSet::new(2 * pages);
+        all.insert(0..2 * pages);
+        staging.grow(2 * pages).expect("grow");
+        staging.copy(|_, _| (), &all, 0, 2 * pages);
+        staging.shrink(pages).expect("shrink");
+        assert_eq!((staging.pages(), staging.buffer.len()), (pages, bytes));
+        assert!(staging.runs().is_empty());
+        assert_eq!(
+            staging.copy(each_run(|_, into| into.fill(1)), &all, 0, pages),
+            Some(pages)
+        );
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::io;
 use std::rc::Rc;
 use std::sync::OnceLock;
 use std::sync::mpsc::{Sender, channel};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use uuid::Uuid;
 
@@ -240,6 +240,7 @@ impl Node {
                 scrub_pages: 5,
                 batch_pages: 3,
                 scattered_pages: 2,
+                staging_kept: Duration::from_millis(20),
                 growth_step_bytes: if world.lacks_memory { 64 } else { 1 << 30 },
                 bulk_bytes: BULK_BYTES,
                 window_blocks: 5,

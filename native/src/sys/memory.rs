@@ -395,11 +395,11 @@ impl PrefaultedBuffer {
         Ok(Self { start, bytes })
     }
 
-    /// Grows the buffer to `bytes` and keeps its contents. The new part takes memory only where it is written.
+    /// Changes the length to `bytes` and keeps the contents that fit. A new part takes memory only where it is written.
     ///
     /// # Errors
     /// The error from mremap(2). The buffer is then unchanged.
-    pub fn extend_lazily(&mut self, bytes: usize) -> io::Result<()> {
+    pub fn resize_lazily(&mut self, bytes: usize) -> io::Result<()> {
         let (old, flags) = (self.start.as_ptr().cast(), MremapFlags::MAYMOVE);
         // SAFETY: start and length are those of our own mapping, and &mut self excludes any borrow of it.
         let start = unsafe { rustix::mm::mremap(old, self.bytes, bytes, flags) }?;

@@ -252,6 +252,7 @@ where
         kernel: "fuzzed".to_owned(),
         sizes: Sizes {
             staging_pages: 4,
+            staging_kept: Duration::from_millis(20),
             device_state_bytes: STATE_MAX_BYTES,
             delta_cache_pages: 4,
             initial_sync_chunk_pages: 4,

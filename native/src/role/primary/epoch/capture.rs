@@ -30,7 +30,7 @@ impl<P: Ports> Checkpoints<'_, P> {
         let pre_copy = if overlaps {
             PreCopy::Skipped
         } else {
-            self.capture.grow_staging(engine);
+            self.capture.resize_staging(engine);
             self.pre_copy(engine)?
         };
         let SaveReadiness::Ready(stopping_for) = self.prepare_save(engine)? else {

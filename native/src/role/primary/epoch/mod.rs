@@ -16,7 +16,7 @@ mod send;
 mod spare_memory;
 
 use std::ops::Range;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use self::disk_reads::DiskReads;
 use self::disk_writes::EarlyWrites;
@@ -60,6 +60,8 @@ pub struct Capture {
     disk_reads: DiskReads,
     early_writes: EarlyWrites,
     staging_memory: SpareMemory,
+    /// When a checkpoint last needed more than the staging area's initial size.
+    staging_wanted_at: Instant,
     digest_memory: SpareMemory,
     queue_growth: Growth,
     costs: EncodingCosts,
@@ -82,6 +84,7 @@ impl Capture {
             disk_reads: DiskReads::default(),
             early_writes: EarlyWrites::default(),
             staging_memory: SpareMemory::default(),
+            staging_wanted_at: engine.now(),
             digest_memory: SpareMemory::default(),
             queue_growth: Growth::new(engine.sizes.growth_step_bytes),
             costs: EncodingCosts::new(engine.tuning.compression),

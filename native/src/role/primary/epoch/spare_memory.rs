@@ -41,12 +41,21 @@ pub(super) fn may_queue<P: Ports>(growth: &mut Growth, engine: &Engine<P>, peer:
 }
 
 impl Capture {
-    /// Makes room for three times the expected checkpoint, up to `epoch_mib` and its overshoot.
-    pub(super) fn grow_staging<P: Ports>(&mut self, engine: &Engine<P>) {
+    /// Makes room for three times the expected checkpoint, up to `epoch_mib` and its overshoot. A guest that has become quiet
+    /// returns that room, because even its boot enlarges the staging area.
+    pub(super) fn resize_staging<P: Ports>(&mut self, engine: &Engine<P>) {
         let step = engine.sizes.staging_pages;
         let limit = usize::try_from(engine.spec.epoch_bounds().pages).unwrap_or(0);
         let wanted = (limit + OVERSHOOT_FACTOR * step).min(self.pending.capacity());
         let wanted = wanted.min((3 * self.expected_pages()).next_power_of_two());
+        if wanted > step {
+            self.staging_wanted_at = engine.now();
+        } else if self.staging.pages() > step
+            && engine.now() >= self.staging_wanted_at + engine.sizes.staging_kept
+            && let Err(error) = self.staging.shrink(step)
+        {
+            tracing::debug!(%error, "failed to shrink the staging area");
+        }
         while self.staging.pages() < wanted && self.staging_memory.allows(engine, step * PAGE_BYTES)
         {
             // Each step uses up its answer.
