@@ -178,6 +178,8 @@ export const limits = {
   /** The share of its remaining time for which a demote waits for a sync, and how long a postponement then lasts. */
   postpone_after_share: 0.75,
   postpone_ms: 300_000,
+  /** How long such a demote waits for an interrupted sync to begin again. */
+  postpone_reconnect_ms: 30_000,
   /** After guest disk I/O has stalled this long, the primary sends no outdate request. */
   disk_stall_ms: 1_000,
   /** A write of state.json that takes longer counts as failed until it is done. */

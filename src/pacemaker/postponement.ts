@@ -3,29 +3,54 @@
 import { wallClock } from '../common/clock.js';
 import { limits } from '../common/limits.js';
 import { descendants, type Element } from '../common/xml.js';
+import { prerequisitesOf } from './constraints.js';
 import { readResourceSettings } from './resource-settings.js';
+import { idOf, parentOf, vmResources } from './resources.js';
 import { cibConfiguration, modifyCib, tool } from './tools.js';
 
-const setId = (resource: string): string => `kemari-postpone-${resource}`;
+const PREFIX = 'kemari-postpone';
+const setId = (resource: string, index = 0): string => `${PREFIX}${index || ''}-${resource}`;
 
-/** Makes the clone unmanaged for this time. @throws AgentError if the update fails */
+/**
+ * The VM's clone, and all resources that start before it. Pacemaker would otherwise stop the storage under an unmanaged guest.
+ * Other VMs are left out, because they could not fail over. Pure.
+ */
+export function resourcesToHold(cib: Element, resource: string): Element[] {
+  const vms = vmResources(cib).map(({ primitive }) => parentOf(cib, primitive, 'clone', 'master'));
+  // The loop also visits the resources that it adds.
+  const held = new Set(readResourceSettings(cib, resource)?.path.slice(0, 1));
+  for (const one of held)
+    for (const { other, action } of prerequisitesOf(cib, one))
+      if (['start', 'promote'].includes(action) && !vms.includes(other)) held.add(other);
+  return [...held];
+}
+
+/** Makes those resources unmanaged for this time, in one update. @throws AgentError if the update fails */
 export async function postpone(resource: string, duration_ms: number): Promise<void> {
-  const vm = readResourceSettings(await cibConfiguration(), resource);
-  const [id, tag] = [setId(resource), vm?.path[0]?.name ?? 'clone'];
+  const held = resourcesToHold(await cibConfiguration(), resource);
+  if (held.length === 0) throw new Error(`the CIB has no clone of ${resource}`);
   const end = new Date(wallClock() + duration_ms).toISOString().replace(/\.\d+/, '');
-  const rule = `<rule id="${id}-rule" score="0"><date_expression id="${id}-end" operation="lt" end="${end}"/></rule>`;
-  const pair = `<nvpair id="${id}-is-managed" name="is-managed" value="false"/>`;
-  const set = `<meta_attributes id="${id}" score="INFINITY">${rule}${pair}</meta_attributes>`;
-  await modifyCib({
-    xpath: `//${tag}[@id='${vm?.clone}']`,
-    xml: `<${tag} id="${vm?.clone}">${set}</${tag}>`,
+  const updates = held.map((one, index) => {
+    const id = setId(resource, index);
+    const rule = `<rule id="${id}-rule" score="0"><date_expression id="${id}-end" operation="lt" end="${end}"/></rule>`;
+    const pair = `<nvpair id="${id}-is-managed" name="is-managed" value="false"/>`;
+    const set = `<meta_attributes id="${id}" score="INFINITY">${rule}${pair}</meta_attributes>`;
+    return `<${one.name} id="${idOf(one)}">${set}</${one.name}>`;
   });
+  // An expired set may have one of these ids in another resource.
+  await endPostponement(resource);
+  await modifyCib({ xpath: '//configuration/resources', xml: `<resources>${updates.join('')}</resources>` });
 }
 
 /** Succeeds if there is none. @throws AgentError if the update fails */
 export async function endPostponement(resource: string): Promise<void> {
-  const args = ['--delete', '--xml-text', `<meta_attributes id="${setId(resource)}"/>`];
-  await tool('cibadmin', args, limits.cib_bytes, limits.whole_cib_ms);
+  const xpath = `//meta_attributes[substring-after(substring-after(@id,'${PREFIX}'),'-')='${resource}']`;
+  await tool(
+    'cibadmin',
+    ['--delete-all', '--force', '--xpath', xpath],
+    limits.cib_bytes,
+    limits.whole_cib_ms,
+  );
 }
 
 /** The wall-clock time at which the postponement in the CIB expires, if there is one. Pure. */

@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
-import { runsGuest } from '../../engine/messages.js';
+import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { clusterView } from '../../pacemaker/dc-query.js';
 import { pendingActions } from '../../pacemaker/pending-actions.js';
 import { endPostponement, postpone } from '../../pacemaker/postponement.js';
@@ -23,6 +23,7 @@ import type { EngineSession } from '../process/engine-session.js';
 export class PostponedDemote {
   readonly #parts: SupervisorParts;
   #isProbeRequested = false;
+  #syncSeenAt = -Infinity;
 
   constructor(parts: SupervisorParts) {
     this.#parts = parts;
@@ -39,10 +40,10 @@ export class PostponedDemote {
     const query_ms = Math.ceil(Math.max((deadline - end) / 4, 1));
     try {
       const { state, peer } = await session.status();
-      if (state !== 'syncing' || !(await this.#mayPostpone(peer.node, query_ms))) return false;
+      if (!this.#observeSync(state) || !(await this.#mayPostpone(peer.node, query_ms))) return false;
       while (monotonic() < end) {
         await sleep(limits.fencing_poll_ms);
-        if ((await session.status()).state !== 'syncing' || store.isIn('stop')) return false;
+        if (!this.#observeSync((await session.status()).state) || store.isIn('stop')) return false;
       }
       // The administrator may have disabled the resource or stopped the cluster during the wait.
       if (!(await this.#mayPostpone(peer.node, query_ms))) return false;
@@ -65,7 +66,8 @@ export class PostponedDemote {
     const { demote_postponed_until = 0, observation } = store.model;
     const state = observation?.engine?.state;
     if (monotonic() < demote_postponed_until && state !== undefined && runsGuest(state)) {
-      if (this.#isProbeRequested && state === 'syncing') return;
+      const isSyncing = this.#observeSync(state);
+      if (this.#isProbeRequested && isSyncing) return;
       const { role } = (await clusterView(resource, node, limits.cluster_tool_ms)).nodes.get(node) ?? {};
       if (role === 'unpromoted' && !this.#isProbeRequested) {
         const args = ['--refresh', '--resource', resource, '--node', node];
@@ -73,12 +75,19 @@ export class PostponedDemote {
         this.#isProbeRequested = true;
         return;
       }
-      if (role !== 'promoted' || state === 'syncing') return;
+      if (role !== 'promoted' || isSyncing) return;
     }
     await endPostponement(resource);
     const replica_wanted_until = monotonic() + limits.replica_request_ms;
     store.update({ demote_postponed_until: undefined, replica_wanted_until });
     log.info('Pacemaker manages the resource again');
+  }
+
+  /** Whether a sync is in progress. An interrupted one counts for a while, because the engine reconnects by itself. */
+  #observeSync(state: EngineStatus['state']): boolean {
+    if (state === 'syncing') this.#syncSeenAt = monotonic();
+    else if (state !== 'solo' && state !== 'frozen') this.#syncSeenAt = -Infinity;
+    return monotonic() < this.#syncSeenAt + limits.postpone_reconnect_ms;
   }
 
   /**
