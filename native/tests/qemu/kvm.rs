@@ -33,11 +33,12 @@ const PAUSE: Duration = Duration::from_millis(400);
 const DRIFT: Duration = Duration::from_millis(20);
 
 /// Checks that plain QEMU starts with KVM. The probe uses no Kemari code, so an engine bug cannot cause a skip.
-fn probe_kvm() -> Result<(), String> {
+fn probe_kvm(cpu: &str) -> Result<(), String> {
     let (commands, mut monitor) = std::io::pipe().expect("create a pipe");
     monitor.write_all(b"quit\n").expect("write to the pipe");
     let output = Command::new("qemu-system-x86_64")
         .args("-accel kvm -nodefaults -display none -S -monitor stdio".split(' '))
+        .args(["-cpu", cpu])
         .stdin(commands)
         .stdout(Stdio::null())
         .output()
@@ -47,13 +48,22 @@ fn probe_kvm() -> Result<(), String> {
     }
     let error = String::from_utf8_lossy(&output.stderr);
     Err(format!(
-        "QEMU cannot use KVM on this host: {}",
+        "QEMU cannot use KVM with the CPU {cpu} on this host: {}",
         error.trim()
     ))
 }
 
 fn in_kvm_lab(test: impl FnOnce(&Lab) + Send) {
-    match probe_kvm() {
+    in_kvm_lab_with_cpu("qemu64,svm=off", test);
+}
+
+/// A kernel can be built without KVM's emulation of Hyper-V.
+fn in_hyperv_lab(test: impl FnOnce(&Lab) + Send) {
+    in_kvm_lab_with_cpu("qemu64,svm=off,hv-time=on,hv-vpindex=on", test);
+}
+
+fn in_kvm_lab_with_cpu(cpu: &str, test: impl FnOnce(&Lab) + Send) {
+    match probe_kvm(cpu) {
         Ok(()) => in_lab(test),
         Err(reason) => skip(&reason),
     }

@@ -48,6 +48,8 @@ fn load_checkpoints(cpu_flag: &str, timer: &str, count_min: usize) {
         if !kvm::is_required() {
             // A KVM without hardware virtualization may give every guest the host's TSC.
             results.checks.remove(&Check::Tsc);
+            // It also emulates real mode, and its emulator lacks the XSAVE instructions.
+            results.checks.remove(&Check::KvmState);
         }
         let is_passed = |verdict| matches!(verdict, &Verdict::Passed(_));
         assert!(results.checks.values().all(is_passed), "{results:#?}");

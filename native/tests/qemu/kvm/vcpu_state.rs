@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::firmware::{
     self, Command, ERROR, IN_SHADOW, INTERRUPTS, VECTOR, access, boot, checkpoint, counter, execute,
 };
-use super::in_kvm_lab;
+use super::{in_hyperv_lab, in_kvm_lab};
 use crate::common::guest::{default_tracker, start_as};
 use crate::common::{Lab, eventually};
 
@@ -69,7 +69,7 @@ fn a_checkpoint_keeps_dr6_of_a_pending_debug_exception() {
 /// Only the later machine type has QEMU's kvmclock device.
 #[test]
 fn a_move_advances_the_hyperv_clock_without_kvmclock() {
-    in_kvm_lab(|lab| {
+    in_hyperv_lab(|lab| {
         for machine_type in ["pc-i440fx-5.1", "pc-i440fx-7.2"] {
             let mut spec = firmware::spec(lab, 1);
             spec["machine"]["type"] = json!(machine_type);
@@ -139,7 +139,7 @@ fn a_move_keeps_a_timer_message_and_the_timer_that_waits_for_its_slot() {
     const SLOT: u32 = MESSAGES + 2 * 256;
     const TIMER_EXPIRED: u64 = 0x8000_0010;
     let message = |guest: &mut Guest| [0, 16].map(|at| access(guest, Command::Read, SLOT + at, 0));
-    in_kvm_lab(|lab| {
+    in_hyperv_lab(|lab| {
         let mut spec = firmware::spec(lab, 1);
         spec["machine"]["cpu"] =
             json!("qemu64,svm=off,hv-time=on,hv-vpindex=on,hv-synic=on,hv-stimer=on");
