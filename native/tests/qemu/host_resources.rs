@@ -1,10 +1,11 @@
 //! The guest's use of the host: CPU and NUMA placement, locked memory, core dumps, RAM across a cold start, and the rate of the sync link.
 
 use std::fs;
+use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 use std::time::Instant;
 
-use crate::common::client::{Traffic, guest_command};
+use crate::common::client::{Traffic, connect, guest_command};
 use crate::common::engine::{Engine, proxied_spec, spec};
 use crate::common::proxy::Proxy;
 use crate::common::{eventually, in_guest_lab, in_lab};
@@ -165,8 +166,10 @@ fn status_shows_how_long_a_trickling_link_delays_a_checkpoint() {
         let (first, _second) = (Engine::start(&patient), Engine::start(&spec(lab, 2)));
         first.promote("cold", 1).expect("cold");
         first.wait_state("protected");
-        guest_command("dirty 10000", true);
+        let mut service = connect(7000);
         proxy.rate_limit(500 << 10);
+        // The engine sends only the changed bytes of a page, so the guest must change them all.
+        writeln!(service, "rewrite").expect("send");
         let waits = |status: &serde_json::Value| status["ack_wait_ms"].as_u64() >= Some(3000);
         assert_eq!(
             first.wait_status("a long wait", waits)["state"],

@@ -76,8 +76,11 @@ fn measure_under_load(first: &Engine, clocks: &mut GuestClocks) -> Option<Elapse
         after.clocksource
     );
     passed.assert_kept_up(OBSERVED / 100);
-    assert_eq!(
-        after.clocksource, before.clocksource,
+    // Linux also gives up the TSC if a busy host delays two readings of the HPET in a row. That is no skew.
+    assert!(
+        after.clocksource == before.clocksource
+            || (first.console().lines())
+                .any(|line| line.contains("read-back delay") && line.contains("marking unstable")),
         "the clocksource changed"
     );
     assert_eq!(status["guest_lag_ms"], 0);
