@@ -6,17 +6,15 @@
 use std::thread;
 use std::time::Duration;
 
-use crate::common::client::guest_command;
 use crate::common::clock::{Elapsed, GuestClocks};
-use crate::common::engine::{Engine, spec};
+use crate::common::engine::{Engine, proxied_spec, spec};
+use crate::common::proxy::Proxy;
 use crate::common::{Lab, in_guest_lab};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 /// Length of one drift measurement.
 const OBSERVED: Duration = Duration::from_secs(30);
-/// Maximum number of measurements to reach `BUSY_PERCENT`.
-const ATTEMPTS: u32 = 8;
 /// Minimum percentage of paused time for a valid measurement.
 const BUSY_PERCENT: u64 = 45;
 /// Allowed delay between a resume and the guest's next clock reading.
@@ -57,8 +55,8 @@ fn protected(lab: &Lab, change: impl Fn(&mut Value)) -> (Engine, Engine, GuestCl
     (first, second, clocks)
 }
 
-/// Measures guest time over `OBSERVED`. Returns `None` if the guest was paused for less than `BUSY_PERCENT`.
-fn measure_under_load(first: &Engine, clocks: &mut GuestClocks) -> Option<Elapsed> {
+/// Measures guest time over `OBSERVED`. Asserts that the guest was paused for at least `BUSY_PERCENT`.
+fn measure_under_load(first: &Engine, clocks: &mut GuestClocks) -> Elapsed {
     let checkpoints = || first.status()["checkpoints"].as_u64().expect("a count");
     let (before, checkpoints_before) = (clocks.read_precisely(), checkpoints());
     let mut shares: Vec<u64> = (0..OBSERVED.as_secs())
@@ -85,22 +83,27 @@ fn measure_under_load(first: &Engine, clocks: &mut GuestClocks) -> Option<Elapse
     );
     assert_eq!(status["guest_lag_ms"], 0);
     shares.sort_unstable();
-    (shares[shares.len() / 2] >= BUSY_PERCENT).then_some(passed)
+    assert!(shares[shares.len() / 2] >= BUSY_PERCENT);
+    passed
 }
 
 #[test]
 fn a_guest_that_is_paused_half_of_the_time_keeps_up_with_its_host() {
     in_guest_lab(|lab| {
-        let (first, _second, _) = protected(lab, |_| {});
+        let proxy = Proxy::before(2);
+        let (first, _second, _) = protected(lab, |spec| {
+            if spec["node"] == "n1" {
+                spec["peers"] = proxied_spec(lab, 1)["peers"].take();
+            }
+        });
         let mut clocks = GuestClocks::watch_tsc();
-        guest_command("dirty 3000", true);
+        // The guest stays paused until each ack. A slow link therefore gives long pauses on a host of any speed.
+        proxy.rate_limit(100 << 10);
         first.wait_status("busy", |status| {
             status["paused_percent"].as_u64() >= Some(BUSY_PERCENT)
         });
-        // Retry, because CPU contention lowers the dirty rate and shortens the pauses.
-        let passed = (0..ATTEMPTS)
-            .find_map(|_| measure_under_load(&first, &mut clocks))
-            .expect("no measurement reached the required paused percentage");
+        let passed = measure_under_load(&first, &mut clocks);
+        proxy.clear_rate_limit();
 
         // With few checkpoints the TSC has the same rate.
         let quiet = json!({"sync_mode": "event", "commit": "pipelined"});
