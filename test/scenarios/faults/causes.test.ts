@@ -35,7 +35,7 @@ function filterSyncPorts(node: string, verdict: string) {
   return shell(node, `nft 'table inet block; flush table inet block; table inet block { ${chain}; }'`);
 }
 
-test('a later error of the link does not hide a full disk', async () => {
+test('an error of the link and a full disk do not hide each other', async () => {
   const primary = await guest.primary();
   const secondary = guest.other(primary);
   const verifier = await WriteVerifier.open(guest.lab);
@@ -47,8 +47,7 @@ test('a later error of the link does not hide a full disk', async () => {
   await shell(primary, `touch ${FULL}`);
   await guest.allowSolo(primary);
   await waitFor('the full disk', async () => (await guest.engine(primary)).disks_refuse, WAIT);
-  await filterSyncPorts(secondary, 'reject');
-  await awaitStatus(primary, /Connection refused/);
+  await awaitStatus(primary, /last error .*No space left[^]*last error +failed to connect/);
   await awaitStatus(secondary, new RegExp(`No space left[^]*free space on ${primary}`));
   await shell(primary, `rm ${FULL}`);
   await verifier.closeAfterOutage();

@@ -47,6 +47,9 @@ test.each([...CRASHES, HANG])(
     const secondary = guest.other(primary);
     const { generation } = await guest.engine(secondary);
     const traffic = await startTraffic(guest);
+    // A delayed attribute write would abort the transition, and the scheduler would then act on an earlier test's failure.
+    await guest.lab.node(primary).run(['attrd_updater', '--refresh']);
+    await guest.lab.settled(60_000);
     const actions = await ClusterActions.since(guest.lab);
     const killed_ms = Date.now();
     await kill(primary);
