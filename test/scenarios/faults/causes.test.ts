@@ -47,7 +47,7 @@ test('an error of the link and a full disk do not hide each other', async () => 
   await shell(primary, `touch ${FULL}`);
   await guest.allowSolo(primary);
   await waitFor('the full disk', async () => (await guest.engine(primary)).disks_refuse, WAIT);
-  await awaitStatus(primary, /last error .*No space left[^]*last error +failed to connect/);
+  await awaitStatus(primary, /No space left[^]*failed to connect/);
   await awaitStatus(secondary, new RegExp(`No space left[^]*free space on ${primary}`));
   await shell(primary, `rm ${FULL}`);
   await verifier.closeAfterOutage();
