@@ -156,6 +156,9 @@ export const limits = {
   report_wait_ms: 30_000,
   /** Poll interval while waiting for an idle cluster. */
   report_poll_ms: 200,
+  /** How long a restore waits for Pacemaker to record a probe or a stop, and the poll interval. */
+  restore_probe_wait_ms: 30_000,
+  restore_probe_poll_ms: 500,
   /** Interval of the write test on the disk that holds state.json. */
   disk_probe_ms: 3_000,
   /** How long guest disk I/O may stall before the host tries to hand the guest to another node. */

@@ -22,6 +22,8 @@ export interface RestoreEvidence {
 export type RestoreDecision =
   /** `absent` lists the fenced peers, whose state is unknown. */
   | { readonly kind: 'allow'; readonly generation: number; readonly absent: readonly string[] }
+  /** Pacemaker has yet to record a probe or a stop, as after a cleanup. */
+  | { readonly kind: 'wait'; readonly reason: string }
   | { readonly kind: 'refuse'; readonly reason: string };
 
 /**
@@ -34,7 +36,8 @@ export function decideRestore(evidence: RestoreEvidence): RestoreDecision {
     kind: 'refuse',
     reason: `${resource} is not stopped on ${node}: run pcs resource disable ${resource}-clone --wait`,
   });
-  if (evidence.is_active_here || roles.get(me) !== 'stopped') return running(me);
+  const isStarted = (node: string) => roles.get(node) === 'unpromoted' || roles.get(node) === 'promoted';
+  if (evidence.is_active_here || isStarted(me)) return running(me);
   let newest = Math.max(0, ...evidence.generations);
   const absent = [...peers].flatMap(([peer, state]) => (!state && evidence.fenced.has(peer) ? [peer] : []));
   for (const [peer, state] of peers) {
@@ -43,8 +46,15 @@ export function decideRestore(evidence: RestoreEvidence): RestoreDecision {
       const reason = `the state of ${resource} on ${peer} is unknown: start or fence that node, or if it is online, run pcs resource refresh ${resource}`;
       return { kind: 'refuse', reason };
     }
-    if (state.role !== 'stopped' || roles.get(peer) !== 'stopped') return running(peer);
+    if (state.role !== 'stopped' || isStarted(peer)) return running(peer);
     newest = Math.max(newest, state.generation);
+  }
+  const unsure = [me, ...peers.keys()].find(
+    (node) => !absent.includes(node) && roles.get(node) !== 'stopped',
+  );
+  if (unsure !== undefined) {
+    const reason = `Pacemaker has not confirmed that ${resource} is stopped on ${unsure}: run pcs resource disable ${resource}-clone --wait, and check the cluster with kemari doctor`;
+    return { kind: 'wait', reason };
   }
   const generation = absent.length === 0 ? newest + 1 : startEra(newest, evidence.now_ms);
   if (generation !== undefined) return { kind: 'allow', generation, absent };

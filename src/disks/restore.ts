@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
-import { wallClock } from '../common/clock.js';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { monotonic, wallClock } from '../common/clock.js';
 import { eraOf } from '../common/era.js';
 import { AgentError, messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
@@ -79,7 +80,7 @@ async function checkRestore(
     }
   };
   // The verification can take hours, so the quick checks run before and after it.
-  const { absent } = await planClaim(vm);
+  const { absent } = await awaitClaim(vm, signal);
   if (disks.some(({ is_replicated }) => is_replicated))
     for (const peer of absent)
       report.warn(
@@ -102,7 +103,7 @@ async function writeDisks(
   report: Reporter,
 ): Promise<void> {
   const { paths } = vm;
-  const claim = await planClaim(vm);
+  const claim = await awaitClaim(vm, signal);
   if (signal.aborted) throw new AgentError('refused', 'cancelled');
   const isRepeated = isRestoreIncomplete(paths);
   await markRestoreIncomplete(paths, claim.generation);
@@ -152,8 +153,19 @@ interface Claim {
   complete(): Promise<void>;
 }
 
-/** Checks that the VM is stopped everywhere. Changes nothing. */
-async function planClaim(vm: ConfiguredVm): Promise<Claim> {
+/** A node that repeats a failed start clears its history at any time, so the operator cannot avoid the probe that follows. */
+async function awaitClaim(vm: ConfiguredVm, signal: AbortSignal): Promise<Claim> {
+  const deadline = monotonic() + limits.restore_probe_wait_ms;
+  for (;;) {
+    const claim = await planClaim(vm);
+    if (!('reason' in claim)) return claim;
+    if (signal.aborted || monotonic() >= deadline) throw new AgentError('refused', claim.reason);
+    await sleep(limits.restore_probe_poll_ms);
+  }
+}
+
+/** Checks that the VM is stopped everywhere. Changes nothing. @returns the claim, or the reason to wait */
+async function planClaim(vm: ConfiguredVm): Promise<Claim | { readonly reason: string }> {
   const { paths, node } = vm;
   const { resource } = paths;
   await requireNoRunningRestore(paths);
@@ -179,6 +191,7 @@ async function planClaim(vm: ConfiguredVm): Promise<Claim> {
     generations: [(await store.load())?.generation ?? 0, constraint?.generation ?? 0],
   });
   if (decision.kind === 'refuse') throw new AgentError('refused', decision.reason);
+  if (decision.kind === 'wait') return decision;
   const { generation, absent } = decision;
   const unfinished = { owner: node, generation, engine_id: RESTORE_IN_PROGRESS };
   return {

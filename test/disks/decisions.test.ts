@@ -4,6 +4,7 @@ import { parseRate } from '../../src/cli/rate-option.js';
 import { decideStorage, type StorageEvidence } from '../../src/disks/check-storage.js';
 import { decideInvalidate, type InvalidateEvidence } from '../../src/disks/decide-invalidate.js';
 import { decideRestore, whyBackupDiffers, type RestoreEvidence } from '../../src/disks/decide-restore.js';
+import type { RecordedRole } from '../../src/pacemaker/cluster-view.js';
 import { parseNodeState } from '../../src/state/attribute.js';
 
 /** The states of n2, n3 and so on. An empty string is an offline node. */
@@ -71,21 +72,17 @@ test.each<[string, Partial<InvalidateEvidence>, string | undefined | RegExp]>([
   else expect(decision).toEqual({ kind: 'allow', source: expected });
 });
 
+const roles = (...each: RecordedRole[]) => new Map(each.map((role, index) => [`n${index + 1}`, role]));
+
 test.each<[string, Partial<RestoreEvidence>, number | RegExp]>([
   ['the peer is newest', {}, 8],
   ['the constraint is newest', { generations: [3, 9] }, 10],
   ['a process runs here', { is_active_here: true }, /not stopped on n1/],
   ['the peer runs', { peers: peers('7:n2:solo:primary') }, /not stopped on n2/],
-  [
-    'the peer is starting',
-    {
-      roles: new Map([
-        ['n1', 'stopped'],
-        ['n2', 'unclear'],
-      ]),
-    },
-    /not stopped on n2/,
-  ],
+  ['the peer has started', { roles: roles('stopped', 'unpromoted') }, /^refuse: .* not stopped on n2/],
+  ['the peer is starting', { roles: roles('stopped', 'unclear') }, /^wait: .* on n2/],
+  ['a cleanup has erased the history', { roles: roles('unknown', 'stopped') }, /^wait: .* on n1/],
+  ['the peer runs during a probe', { roles: roles('unknown', 'promoted') }, /^refuse: .* on n2/],
   ['the peer is offline', { peers: peers('') }, /on n2 is unknown/],
   ['the peer is fenced', { peers: peers(''), fenced: new Set(['n2']) }, 1_000_000],
   [
@@ -104,13 +101,11 @@ test.each<[string, Partial<RestoreEvidence>, number | RegExp]>([
       now_ms: 0,
     },
     peers: peers('7:n2:clean:stopped'),
-    roles: new Map([
-      ['n1', 'stopped'],
-      ['n2', 'stopped'],
-    ]),
+    roles: roles('stopped', 'stopped'),
     ...given,
   });
-  if (expected instanceof RegExp) expect(decision.kind === 'refuse' && decision.reason).toMatch(expected);
+  if (expected instanceof RegExp)
+    expect(decision.kind !== 'allow' && `${decision.kind}: ${decision.reason}`).toMatch(expected);
   else expect(decision).toMatchObject({ kind: 'allow', generation: expected });
 });
 

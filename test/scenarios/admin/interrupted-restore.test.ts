@@ -25,7 +25,10 @@ test('after an interrupted restore, boot_elsewhere does not boot the shared disk
   await expect(shell(guest, 'n2', 'kemari force-boot vm1')).rejects.toThrow('repeat kemari restore');
   expect(await coldBoots(guest)).toBe(1);
 
-  await shell(guest, 'n1', 'pcs resource disable vm1-clone --wait; kemari restore vm1 /srv/backup');
+  await shell(guest, 'n1', 'pcs resource disable vm1-clone --wait');
+  // n1 clears its failed start at any time. The delay makes the restore begin before the probe that follows.
+  await shell(guest, 'n1', 'pcs property set transition-delay=5s; pcs resource refresh vm1');
+  await shell(guest, 'n1', 'kemari restore vm1 /srv/backup; pcs property set transition-delay=');
   await shell(guest, 'n1', 'pcs resource cleanup vm1; pcs resource enable vm1-clone');
   expect(await guest.protected()).toBe('n1');
 });
