@@ -136,6 +136,8 @@ test.for(['0.2.0', '0.3.0', '0.5.0', '0.6.0'])(
     expect(restored.entries).toBeGreaterThanOrEqual(backed_up);
     expect(restored.entries).toBeLessThan(verifier.entries);
     await restored.close();
-    expect(lostFields(before, await jsonOutputs(guest, '/srv/new'))).toEqual([]);
+    const lost = lostFields(before, await jsonOutputs(guest, '/srv/new'));
+    // A status has this field only while the guest is slow. contract/control.test.ts checks it with a released sample.
+    expect(lost.filter((path) => !path.endsWith('.engine.slowdown'))).toEqual([]);
   },
 );
