@@ -53,7 +53,7 @@ export function decideRestore(evidence: RestoreEvidence): RestoreDecision {
     (node) => !absent.includes(node) && roles.get(node) !== 'stopped',
   );
   if (unsure !== undefined) {
-    const reason = `Pacemaker has not confirmed that ${resource} is stopped on ${unsure}: run pcs resource disable ${resource}-clone --wait, and check the cluster with kemari doctor`;
+    const reason = `Pacemaker has not confirmed that ${resource} is stopped on ${unsure}: run pcs resource disable ${resource}-clone --wait, and repeat the restore; if it fails again, run kemari doctor`;
     return { kind: 'wait', reason };
   }
   const generation = absent.length === 0 ? newest + 1 : startEra(newest, evidence.now_ms);
