@@ -12,6 +12,7 @@ const nowhere = { ...VM.protection, primary: null };
 const ELSEWHERE = domainWith({ protection: { ...VM.protection, primary: 'n2' } }, null);
 const OFF = domainWith({ is_enabled: false, protection: { ...nowhere, state: 'stopped' } }, null);
 const DOWN = domainWith({ protection: { ...nowhere, state: 'down' } }, null);
+const MOVING = domainWith({ protection: { ...nowhere, state: 'down' }, has_live_replica: true }, null);
 const STOPPING = domainWith({ is_enabled: false, is_stopping: true }, null);
 const SOLO = domainWith({
   protection: { ...VM.protection, state: 'unprotected', reason: 'n2 is <offline>' },
@@ -71,12 +72,13 @@ test('text stays text', () => {
 });
 
 test('the title says whether the VM is protected, and where it runs', () => {
-  expect([DOMAIN, SOLO, ELSEWHERE, OFF, DOWN, STOPPING].map(({ title }) => title)).toEqual([
+  expect([DOMAIN, SOLO, ELSEWHERE, OFF, DOWN, MOVING, STOPPING].map(({ title }) => title)).toEqual([
     'web (protected)',
     'web (NOT protected)',
     'web (protected, runs on n2)',
     'web (stopped)',
     'web (NOT protected: down)',
+    'web (moving)',
     'web (stopping)',
   ]);
   expect(() => requireLocal(ELSEWHERE)).toThrow('it runs on n2');
@@ -84,8 +86,8 @@ test('the title says whether the VM is protected, and where it runs', () => {
 
 test('a domain is active until the whole resource has stopped', () => {
   const [ACTIVE, RUNNING] = [0x1, 0x10];
-  const all = [DOMAIN, STOPPING, ELSEWHERE, OFF];
-  expect(all.filter((one) => matchesFilter(one, ACTIVE))).toEqual([DOMAIN, STOPPING, ELSEWHERE]);
+  const all = [DOMAIN, STOPPING, ELSEWHERE, MOVING, OFF];
+  expect(all.filter((one) => matchesFilter(one, ACTIVE))).toEqual([DOMAIN, STOPPING, ELSEWHERE, MOVING]);
   expect(all.filter((one) => matchesFilter(one, RUNNING))).toEqual([DOMAIN]);
 });
 
@@ -101,6 +103,7 @@ test.each([
   ['a boot', OFF, DOMAIN, ['booted', 'title', 'description']],
   ['a failover', ELSEWHERE, domainWith({}, { state: 'arrived' }), ['arrived', 'title', 'description']],
   ['a switchover', DOMAIN, ELSEWHERE, ['elsewhere', 'title', 'description']],
+  ['a switchover before its new primary has reported', DOMAIN, MOVING, ['elsewhere', 'title', 'description']],
   ['two switchovers', DOMAIN, domainWith({}, { state: 'arrived', qemu_pid: 7 }), ['elsewhere', 'arrived']],
   ['the loss of the replica', DOMAIN, SOLO, ['title', 'description']],
   ['a shutdown request', DOMAIN, STOPPING, ['stopping', 'title', 'description']],

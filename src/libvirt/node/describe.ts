@@ -21,6 +21,8 @@ export interface ClusterVm {
   readonly is_enabled: boolean;
   /** The resource is disabled, and Pacemaker has not yet stopped all its instances. */
   readonly is_stopping: boolean;
+  /** The local replica proves that the guest is active. In a switchover, the node attributes briefly name no primary. */
+  readonly has_live_replica: boolean;
   /** The domain XML file, if this node can read it. */
   readonly xml: string | undefined;
   readonly changed_media: ChangedMedia;
@@ -30,22 +32,23 @@ export interface ClusterVm {
 const PID_LIMIT = 2 ** 22;
 
 function stateOf(
-  { protection, is_enabled, is_stopping }: ClusterVm,
+  { protection, is_enabled, is_stopping, has_live_replica }: ClusterVm,
   guest: LocalGuest | undefined,
 ): DomainState {
   // Pacemaker demotes before it stops, so the guest may complete its shutdown on the other node.
   if (is_stopping) return 'stopping';
   if (guest) return guest.state;
-  if (protection.primary !== null) return 'elsewhere';
+  if (protection.primary !== null || has_live_replica) return 'elsewhere';
   return is_enabled ? 'down' : 'off';
 }
 
 function labelOf({ state, primary }: ClusterVm['protection'], own: DomainState): string {
   if (own === 'stopping') return 'stopping';
   if (own === 'off') return 'stopped';
+  if (own === 'elsewhere' && state === 'down') return 'moving';
   const isPlain = state === 'protected' || state === 'unprotected';
   const label = `${state === 'protected' ? '' : 'NOT '}protected${isPlain ? '' : `: ${state}`}`;
-  return own === 'elsewhere' ? `${label}, runs on ${primary ?? ''}` : label;
+  return own === 'elsewhere' ? `${label}, runs on ${primary ?? 'another node'}` : label;
 }
 
 /** virt-manager lists a domain under its title, so the title begins with the name. */

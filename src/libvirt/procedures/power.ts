@@ -32,7 +32,7 @@ async function start(reference: DomainReference, flags: number, session: Session
   if (isActive(found))
     throw new LibvirtError(
       'wrong-state',
-      `domain ${found.name} is already running on ${found.primary ?? 'this node'}`,
+      `domain ${found.name} is already running on ${found.primary ?? (found.state === 'elsewhere' ? 'another node' : 'this node')}`,
     );
   await session.hypervisor.start(found);
   return await session.find(reference);
