@@ -13,7 +13,7 @@ use super::firmware::{
 };
 use super::{in_hyperv_lab, in_kvm_lab};
 use crate::common::guest::{default_tracker, start_as};
-use crate::common::{Lab, eventually};
+use crate::common::{Lab, eventually, skip};
 
 /// Each load claims that this much more time has passed since its checkpoint.
 const GAP: Duration = Duration::from_secs(5);
@@ -45,6 +45,16 @@ fn assert_keeps_time(lab: &Lab, spec: &Value, mut guest: Guest, clock: fn(&mut G
     assert!(is_allowed, "from {before:?} to {after:?} in {allowed:?}");
 }
 
+/// QEMU removes a machine type after six years.
+fn has_machine_type(name: &str) -> bool {
+    let help = std::process::Command::new("/usr/bin/qemu-system-x86_64")
+        .args(["-machine", "help"])
+        .output()
+        .expect("QEMU");
+    assert!(help.status.success(), "{help:?}");
+    (String::from_utf8_lossy(&help.stdout).split_whitespace()).any(|word| word == name)
+}
+
 fn wait_interrupts(guest: &Guest, count: u32) {
     eventually("the guest's handler runs", || {
         (counter(guest, INTERRUPTS) >= count).then_some(())
@@ -66,19 +76,29 @@ fn a_checkpoint_keeps_dr6_of_a_pending_debug_exception() {
     });
 }
 
-/// Only the later machine type has QEMU's kvmclock device.
+fn assert_keeps_hyperv_time(machine_type: &str) {
+    if !has_machine_type(machine_type) {
+        return skip(&format!("this QEMU has no machine type {machine_type}"));
+    }
+    in_hyperv_lab(|lab| {
+        let mut spec = firmware::spec(lab, 1);
+        spec["machine"]["type"] = json!(machine_type);
+        spec["machine"]["cpu"] = json!("qemu64,svm=off,kvm=off,hv-time=on");
+        assert_keeps_time(lab, &spec, boot(lab, &spec, Accel::Kvm), |guest| {
+            Duration::from_nanos(access(guest, Command::ReadMsr, 0x4000_0020, 0) * 100)
+        });
+    });
+}
+
 #[test]
 fn a_move_advances_the_hyperv_clock_without_kvmclock() {
-    in_hyperv_lab(|lab| {
-        for machine_type in ["pc-i440fx-5.1", "pc-i440fx-7.2"] {
-            let mut spec = firmware::spec(lab, 1);
-            spec["machine"]["type"] = json!(machine_type);
-            spec["machine"]["cpu"] = json!("qemu64,svm=off,kvm=off,hv-time=on");
-            assert_keeps_time(lab, &spec, boot(lab, &spec, Accel::Kvm), |guest| {
-                Duration::from_nanos(access(guest, Command::ReadMsr, 0x4000_0020, 0) * 100)
-            });
-        }
-    });
+    assert_keeps_hyperv_time("pc-i440fx-7.2");
+}
+
+/// With KVM's signature hidden, machine types before 5.2 lack the device.
+#[test]
+fn a_move_advances_the_hyperv_clock_without_the_kvmclock_device() {
+    assert_keeps_hyperv_time("pc-i440fx-5.1");
 }
 
 #[test]
