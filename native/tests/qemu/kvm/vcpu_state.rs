@@ -91,7 +91,7 @@ fn assert_keeps_hyperv_time(machine_type: &str) {
 }
 
 #[test]
-fn a_move_advances_the_hyperv_clock_without_kvmclock() {
+fn a_move_advances_the_hyperv_clock_with_kvmclock_hidden() {
     assert_keeps_hyperv_time("pc-i440fx-7.2");
 }
 
