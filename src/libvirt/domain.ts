@@ -16,7 +16,7 @@ export const STATES = {
   /** Pacemaker is stopping the resource. The guest may still run on any node. */
   stopping: [4, 1],
   off: [5, 1],
-  /** Another node runs the guest. A program would take "shut off" to mean that nothing writes to the disks. */
+  /** Another node runs the guest, or a replica is about to. A program would take "shut off" to mean that the disks are unused. */
   elsewhere: [3, 0],
   /** The resource is enabled, but no node is known to run the guest. */
   down: [5, 6],
@@ -81,8 +81,8 @@ export function requireLocal(domain: Domain): LocalDomain {
   if (isLocal(domain)) return domain;
   const { name, primary, state } = domain;
   const why =
-    state === 'elsewhere'
-      ? `it runs on ${primary ?? 'another node'}; connect to that node`
+    state === 'elsewhere' && primary !== null
+      ? `it runs on ${primary}; connect to that node`
       : state === 'stopping'
         ? `it is shutting down on ${primary ?? 'another node'}; wait, or connect to that node`
         : `see kemari status ${domain.resource}`;

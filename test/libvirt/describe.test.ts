@@ -12,7 +12,11 @@ const nowhere = { ...VM.protection, primary: null };
 const ELSEWHERE = domainWith({ protection: { ...VM.protection, primary: 'n2' } }, null);
 const OFF = domainWith({ is_enabled: false, protection: { ...nowhere, state: 'stopped' } }, null);
 const DOWN = domainWith({ protection: { ...nowhere, state: 'down' } }, null);
-const MOVING = domainWith({ protection: { ...nowhere, state: 'down' }, has_live_replica: true }, null);
+const withoutPrimary = (statuses: string[], state: 'down' | 'unknown' = 'down') => {
+  const nodes = statuses.map((status, at) => ({ node: `n${at}`, role: null, status, last_failure: null }));
+  return domainWith({ protection: { ...nowhere, state, nodes } }, null);
+};
+const WAITING = withoutPrimary(['outdated', 'handed over']);
 const STOPPING = domainWith({ is_enabled: false, is_stopping: true }, null);
 const SOLO = domainWith({
   protection: { ...VM.protection, state: 'unprotected', reason: 'n2 is <offline>' },
@@ -72,22 +76,38 @@ test('text stays text', () => {
 });
 
 test('the title says whether the VM is protected, and where it runs', () => {
-  expect([DOMAIN, SOLO, ELSEWHERE, OFF, DOWN, MOVING, STOPPING].map(({ title }) => title)).toEqual([
+  expect([DOMAIN, SOLO, ELSEWHERE, OFF, DOWN, WAITING, STOPPING].map(({ title }) => title)).toEqual([
     'web (protected)',
     'web (NOT protected)',
     'web (protected, runs on n2)',
     'web (stopped)',
     'web (NOT protected: down)',
-    'web (moving)',
+    'web (NOT protected: waits for a promotion)',
     'web (stopping)',
   ]);
   expect(() => requireLocal(ELSEWHERE)).toThrow('it runs on n2');
+  expect(() => requireLocal(WAITING)).toThrow('see kemari status');
+});
+
+test.each([
+  ['a switchover with role reversal', ['in sync, checking', 'handed over'], 'elsewhere'],
+  ['a switchover without role reversal', ['outdated', 'handed over'], 'elsewhere'],
+  ['a switchover that the target has not yet reported', ['outdated', 'in sync'], 'elsewhere'],
+  ['a crash of QEMU', ['lost', 'in sync'], 'down'],
+  ['a guest that has powered off', ['powered off', 'in sync'], 'down'],
+  ['the loss of the last copy', ['offline', 'receiving 50%'], 'down'],
+])('the state without a primary: %s', (_, statuses, state) => {
+  expect(withoutPrimary(statuses).state).toBe(state);
+});
+
+test('a replica does not make the domain active before the fencing', () => {
+  expect(withoutPrimary(['unclean', 'in sync'], 'unknown').state).toBe('down');
 });
 
 test('a domain is active until the whole resource has stopped', () => {
   const [ACTIVE, RUNNING] = [0x1, 0x10];
-  const all = [DOMAIN, STOPPING, ELSEWHERE, MOVING, OFF];
-  expect(all.filter((one) => matchesFilter(one, ACTIVE))).toEqual([DOMAIN, STOPPING, ELSEWHERE, MOVING]);
+  const all = [DOMAIN, STOPPING, ELSEWHERE, OFF];
+  expect(all.filter((one) => matchesFilter(one, ACTIVE))).toEqual([DOMAIN, STOPPING, ELSEWHERE]);
   expect(all.filter((one) => matchesFilter(one, RUNNING))).toEqual([DOMAIN]);
 });
 
@@ -103,7 +123,12 @@ test.each([
   ['a boot', OFF, DOMAIN, ['booted', 'title', 'description']],
   ['a failover', ELSEWHERE, domainWith({}, { state: 'arrived' }), ['arrived', 'title', 'description']],
   ['a switchover', DOMAIN, ELSEWHERE, ['elsewhere', 'title', 'description']],
-  ['a switchover before its new primary has reported', DOMAIN, MOVING, ['elsewhere', 'title', 'description']],
+  [
+    'a switchover before its new primary has reported',
+    DOMAIN,
+    WAITING,
+    ['elsewhere', 'title', 'description'],
+  ],
   ['two switchovers', DOMAIN, domainWith({}, { state: 'arrived', qemu_pid: 7 }), ['elsewhere', 'arrived']],
   ['the loss of the replica', DOMAIN, SOLO, ['title', 'description']],
   ['a shutdown request', DOMAIN, STOPPING, ['stopping', 'title', 'description']],

@@ -44,10 +44,9 @@ export const XML = `<?xml version="1.0"?>
 
 export const VM: ClusterVm = {
   resource: 'vm1',
-  protection: { state: 'protected', primary: 'n1', reason: null, next_step: null },
+  protection: { state: 'protected', primary: 'n1', reason: null, next_step: null, nodes: [] },
   is_enabled: true,
   is_stopping: false,
-  has_live_replica: false,
   changed_media: {},
   xml: XML,
 };

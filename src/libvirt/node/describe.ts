@@ -2,6 +2,7 @@
 import { printable } from '../../common/printable.js';
 import type { Protection } from '../../monitoring/overview.js';
 import type { ChangedMedia } from '../../state/changed-media.js';
+import { awaitsPromotion } from '../../supervisor/model/status-attribute.js';
 import type { Domain, DomainState } from '../domain.js';
 import { readIdentity, renderDefinition, type Identity, type LiveSettings } from './definition.js';
 
@@ -17,12 +18,10 @@ export interface LocalGuest extends Omit<LiveSettings, 'id'> {
 /** What the cluster knows about a resource. */
 export interface ClusterVm {
   readonly resource: string;
-  readonly protection: Pick<Protection, 'state' | 'primary' | 'reason' | 'next_step'>;
+  readonly protection: Pick<Protection, 'state' | 'primary' | 'reason' | 'next_step' | 'nodes'>;
   readonly is_enabled: boolean;
   /** The resource is disabled, and Pacemaker has not yet stopped all its instances. */
   readonly is_stopping: boolean;
-  /** The local replica proves that the guest is active. In a switchover, the node attributes briefly name no primary. */
-  readonly has_live_replica: boolean;
   /** The domain XML file, if this node can read it. */
   readonly xml: string | undefined;
   readonly changed_media: ChangedMedia;
@@ -32,23 +31,26 @@ export interface ClusterVm {
 const PID_LIMIT = 2 ** 22;
 
 function stateOf(
-  { protection, is_enabled, is_stopping, has_live_replica }: ClusterVm,
+  { protection, is_enabled, is_stopping }: ClusterVm,
   guest: LocalGuest | undefined,
 ): DomainState {
   // Pacemaker demotes before it stops, so the guest may complete its shutdown on the other node.
   if (is_stopping) return 'stopping';
   if (guest) return guest.state;
-  if (protection.primary !== null || has_live_replica) return 'elsewhere';
+  if (protection.primary !== null) return 'elsewhere';
+  // In a switchover, no node reports itself as the primary for a moment.
+  if (protection.state === 'down' && awaitsPromotion(protection.nodes.map(({ status }) => status)))
+    return 'elsewhere';
   return is_enabled ? 'down' : 'off';
 }
 
 function labelOf({ state, primary }: ClusterVm['protection'], own: DomainState): string {
   if (own === 'stopping') return 'stopping';
   if (own === 'off') return 'stopped';
-  if (own === 'elsewhere' && state === 'down') return 'moving';
   const isPlain = state === 'protected' || state === 'unprotected';
   const label = `${state === 'protected' ? '' : 'NOT '}protected${isPlain ? '' : `: ${state}`}`;
-  return own === 'elsewhere' ? `${label}, runs on ${primary ?? 'another node'}` : label;
+  if (own !== 'elsewhere') return label;
+  return primary === null ? 'NOT protected: waits for a promotion' : `${label}, runs on ${primary}`;
 }
 
 /** virt-manager lists a domain under its title, so the title begins with the name. */

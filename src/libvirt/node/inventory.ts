@@ -26,22 +26,16 @@ function guestState(engine: EngineStatus): LocalGuest['state'] | undefined {
   return engine.promotion_us === null ? 'booted' : 'arrived';
 }
 
-function isLiveReplica({ state, peer }: EngineStatus): boolean {
-  return state === 'handed-over' || (state === 'in-sync' && peer.connected);
-}
-
 interface Instance {
   readonly resource: string;
   readonly engine_state: string | undefined;
-  readonly has_live_replica: boolean;
   readonly guest: LocalGuest | undefined;
 }
 
 async function readInstance(resource: string, env: Environment, known?: LocalGuest): Promise<Instance> {
   const paths = pathsOf(resource, env);
   const { engine, details } = await readLocalInstance(resource, env);
-  const has_live_replica = engine ? isLiveReplica(engine) : false;
-  const found = { resource, engine_state: engine?.state, has_live_replica, guest: undefined };
+  const found = { resource, engine_state: engine?.state, guest: undefined };
   // The guest keeps running while its supervisor restarts.
   const { qemu, promoted } = await readProcessRecord(paths);
   const unsupervised = promoted && qemu && isAlive(qemu) ? (known?.state ?? 'booted') : undefined;
@@ -62,7 +56,7 @@ async function readInstance(resource: string, env: Environment, known?: LocalGue
 }
 
 /** @throws AgentError unavailable if neither Pacemaker nor a supervisor knows a VM */
-async function readCluster(env: Environment, instances: readonly Instance[]): Promise<ClusterVm[]> {
+async function readCluster(env: Environment): Promise<ClusterVm[]> {
   const [{ cluster, vms }, resources] = await Promise.all([
     readOverview(env),
     cibConfiguration().then(vmResources, () => []),
@@ -72,15 +66,15 @@ async function readCluster(env: Environment, instances: readonly Instance[]): Pr
   const status = typeof cluster === 'string' ? undefined : cluster;
   const read = vms
     .filter(({ resource }) => isValidResourceName(resource))
-    .map(async ({ resource, protection: { state, primary, reason, next_step } }): Promise<ClusterVm> => {
+    .map(async ({ resource, protection }): Promise<ClusterVm> => {
+      const { state, primary, reason, next_step, nodes } = protection;
       const config = resources.find(({ id }) => id === resource)?.parameters.get('config');
       const path = config === undefined || config === '' ? `/etc/kemari/${resource}.xml` : config;
       const is_enabled = status?.vms.find(({ id }) => id === resource)?.disabled !== true;
       const hasInstance = status?.instances.some((one) => one.resource === resource && one.managed) === true;
       return {
         ...{ resource, is_enabled, is_stopping: !is_enabled && hasInstance },
-        has_live_replica: instances.some((one) => one.resource === resource && one.has_live_replica),
-        protection: { state, primary, reason, next_step },
+        protection: { state, primary, reason, next_step, nodes },
         changed_media: await readChangedMedia(pathsOf(resource, env)),
         xml: await bounded(path, readConfigFile(path), libvirtLimits.file_ms).catch(() => undefined),
       };
@@ -124,7 +118,7 @@ export class Inventory {
     this.#instances = await Promise.all(resources.map((one) => readInstance(one, this.#env, guestOf(one))));
     const localKey = JSON.stringify(this.#instances);
     if (this.#cluster?.key !== localKey || monotonic() >= this.#cluster.until) {
-      const vms = await readCluster(this.#env, this.#instances);
+      const vms = await readCluster(this.#env);
       // The other nodes follow a change on this node within moments.
       const isSettled = this.#cluster?.key === localKey && !vms.some(({ is_stopping }) => is_stopping);
       const valid_ms = isSettled ? libvirtLimits.cluster_valid_ms : libvirtLimits.poll_ms;

@@ -29,10 +29,15 @@ async function start(reference: DomainReference, flags: number, session: Session
       'wrong-state',
       `domain ${found.name} is still stopping: wait until it is shut off`,
     );
+  if (found.state === 'elsewhere' && found.primary === null)
+    throw new LibvirtError(
+      'wrong-state',
+      `domain ${found.name} is already active and waits for a promotion: see kemari status ${found.resource}`,
+    );
   if (isActive(found))
     throw new LibvirtError(
       'wrong-state',
-      `domain ${found.name} is already running on ${found.primary ?? (found.state === 'elsewhere' ? 'another node' : 'this node')}`,
+      `domain ${found.name} is already running on ${found.primary ?? 'this node'}`,
     );
   await session.hypervisor.start(found);
   return await session.find(reference);
