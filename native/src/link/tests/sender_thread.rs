@@ -11,7 +11,8 @@ fn saturate(link: &mut Link<Channel>) -> usize {
     link.allow_sender_thread();
     let mut count = 0;
     while link.flush(&[]).expect("flush") == Progress::Done {
-        for _ in 0..10 {
+        // The batch fits one buffer of the thread. A small remainder could bypass an idle thread, and fill the socket itself.
+        for _ in 0..6 {
             (link.encoder()).control(ControlKind::Input, 0, 0, &payload(count));
             count += 1;
         }
