@@ -93,6 +93,7 @@ test.each([
   ['a switchover with role reversal', ['in sync, checking', 'handed over'], 'elsewhere'],
   ['a switchover without role reversal', ['outdated', 'handed over'], 'elsewhere'],
   ['a switchover that the target has not yet reported', ['outdated', 'in sync'], 'elsewhere'],
+  ['a switchover beside a failed instance', ['outdated', 'handed over', 'lost'], 'elsewhere'],
   ['a crash of QEMU', ['lost', 'in sync'], 'down'],
   ['a guest that has powered off', ['powered off', 'in sync'], 'down'],
   ['the loss of the last copy', ['offline', 'receiving 50%'], 'down'],
@@ -102,6 +103,14 @@ test.each([
 
 test('a replica does not make the domain active before the fencing', () => {
   expect(withoutPrimary(['unclean', 'in sync'], 'unknown').state).toBe('down');
+});
+
+test('a connected replica makes the domain active while Pacemaker does not answer', () => {
+  const domain = domainWith({ protection: { ...nowhere, state: 'unknown' }, has_live_replica: true }, null);
+  expect(domain).toMatchObject({
+    state: 'elsewhere',
+    title: 'web (NOT protected: unknown, runs on another node)',
+  });
 });
 
 test('a domain is active until the whole resource has stopped', () => {

@@ -47,6 +47,7 @@ export const VM: ClusterVm = {
   protection: { state: 'protected', primary: 'n1', reason: null, next_step: null, nodes: [] },
   is_enabled: true,
   is_stopping: false,
+  has_live_replica: false,
   changed_media: {},
   xml: XML,
 };

@@ -22,6 +22,8 @@ export interface ClusterVm {
   readonly is_enabled: boolean;
   /** The resource is disabled, and Pacemaker has not yet stopped all its instances. */
   readonly is_stopping: boolean;
+  /** The local replica is in sync and connected to its primary. */
+  readonly has_live_replica: boolean;
   /** The domain XML file, if this node can read it. */
   readonly xml: string | undefined;
   readonly changed_media: ChangedMedia;
@@ -31,13 +33,15 @@ export interface ClusterVm {
 const PID_LIMIT = 2 ** 22;
 
 function stateOf(
-  { protection, is_enabled, is_stopping }: ClusterVm,
+  { protection, is_enabled, is_stopping, has_live_replica }: ClusterVm,
   guest: LocalGuest | undefined,
 ): DomainState {
   // Pacemaker demotes before it stops, so the guest may complete its shutdown on the other node.
   if (is_stopping) return 'stopping';
   if (guest) return guest.state;
   if (protection.primary !== null) return 'elsewhere';
+  // While Pacemaker does not answer, only the sync link shows that another node runs the guest.
+  if (protection.state === 'unknown' && has_live_replica) return 'elsewhere';
   // In a switchover, no node reports itself as the primary for a moment.
   if (protection.state === 'down' && awaitsPromotion(protection.nodes.map(({ status }) => status)))
     return 'elsewhere';
@@ -50,7 +54,8 @@ function labelOf({ state, primary }: ClusterVm['protection'], own: DomainState):
   const isPlain = state === 'protected' || state === 'unprotected';
   const label = `${state === 'protected' ? '' : 'NOT '}protected${isPlain ? '' : `: ${state}`}`;
   if (own !== 'elsewhere') return label;
-  return primary === null ? 'NOT protected: waits for a promotion' : `${label}, runs on ${primary}`;
+  if (state === 'down') return 'NOT protected: waits for a promotion';
+  return `${label}, runs on ${primary ?? 'another node'}`;
 }
 
 /** virt-manager lists a domain under its title, so the title begins with the name. */

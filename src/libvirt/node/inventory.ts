@@ -29,13 +29,15 @@ function guestState(engine: EngineStatus): LocalGuest['state'] | undefined {
 interface Instance {
   readonly resource: string;
   readonly engine_state: string | undefined;
+  readonly has_live_replica: boolean;
   readonly guest: LocalGuest | undefined;
 }
 
 async function readInstance(resource: string, env: Environment, known?: LocalGuest): Promise<Instance> {
   const paths = pathsOf(resource, env);
   const { engine, details } = await readLocalInstance(resource, env);
-  const found = { resource, engine_state: engine?.state, guest: undefined };
+  const has_live_replica = engine?.state === 'in-sync' && engine.peer.connected;
+  const found = { resource, engine_state: engine?.state, has_live_replica, guest: undefined };
   // The guest keeps running while its supervisor restarts.
   const { qemu, promoted } = await readProcessRecord(paths);
   const unsupervised = promoted && qemu && isAlive(qemu) ? (known?.state ?? 'booted') : undefined;
@@ -56,7 +58,7 @@ async function readInstance(resource: string, env: Environment, known?: LocalGue
 }
 
 /** @throws AgentError unavailable if neither Pacemaker nor a supervisor knows a VM */
-async function readCluster(env: Environment): Promise<ClusterVm[]> {
+async function readCluster(env: Environment, instances: readonly Instance[]): Promise<ClusterVm[]> {
   const [{ cluster, vms }, resources] = await Promise.all([
     readOverview(env),
     cibConfiguration().then(vmResources, () => []),
@@ -74,6 +76,7 @@ async function readCluster(env: Environment): Promise<ClusterVm[]> {
       const hasInstance = status?.instances.some((one) => one.resource === resource && one.managed) === true;
       return {
         ...{ resource, is_enabled, is_stopping: !is_enabled && hasInstance },
+        has_live_replica: instances.some((one) => one.resource === resource && one.has_live_replica),
         protection: { state, primary, reason, next_step, nodes },
         changed_media: await readChangedMedia(pathsOf(resource, env)),
         xml: await bounded(path, readConfigFile(path), libvirtLimits.file_ms).catch(() => undefined),
@@ -118,7 +121,7 @@ export class Inventory {
     this.#instances = await Promise.all(resources.map((one) => readInstance(one, this.#env, guestOf(one))));
     const localKey = JSON.stringify(this.#instances);
     if (this.#cluster?.key !== localKey || monotonic() >= this.#cluster.until) {
-      const vms = await readCluster(this.#env);
+      const vms = await readCluster(this.#env, this.#instances);
       // The other nodes follow a change on this node within moments.
       const isSettled = this.#cluster?.key === localKey && !vms.some(({ is_stopping }) => is_stopping);
       const valid_ms = isSettled ? libvirtLimits.cluster_valid_ms : libvirtLimits.poll_ms;

@@ -32,7 +32,7 @@ async function start(reference: DomainReference, flags: number, session: Session
   if (found.state === 'elsewhere' && found.primary === null)
     throw new LibvirtError(
       'wrong-state',
-      `domain ${found.name} is already active and waits for a promotion: see kemari status ${found.resource}`,
+      `domain ${found.name} is already active: see kemari status ${found.resource}`,
     );
   if (isActive(found))
     throw new LibvirtError(

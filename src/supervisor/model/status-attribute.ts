@@ -70,10 +70,11 @@ export function guestStateOf(status: string): GuestState | undefined {
   return guestStates.find((state) => state === word);
 }
 
-/** Whether these values of all nodes show a guest that is intact in a replica, and that has not failed or ended anywhere. */
+/** Whether these values of all nodes show a guest that is intact in a replica, and that has not failed or ended on its primary. */
 export function awaitsPromotion(statuses: readonly string[]): boolean {
+  if (statuses.includes('handed over')) return true;
   if (statuses.includes('lost') || statuses.includes('powered off')) return false;
-  return statuses.some((status) => status === 'handed over' || status.startsWith(IN_SYNC.ready));
+  return statuses.some((status) => status.startsWith(IN_SYNC.ready));
 }
 
 /** Uses a timestamp, as crm_mon does. An elapsed time would need a CIB write every second. */
