@@ -8,6 +8,7 @@ import { DOMParser } from '@xmldom/xmldom';
 import * as v from 'valibot';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import manifest from '../package.json' with { type: 'json' };
+import { parseSaved } from '../src/cli/adopt/saved-definition.js';
 import { commands, groups } from '../src/cli/commands.js';
 import { overview } from '../src/cli/help.js';
 import { pathsOf, type ResourcePaths } from '../src/common/paths.js';
@@ -55,6 +56,10 @@ test.for([
   ['0.6.0', 'n2', 'state.json', readState],
   ['0.6.0', 'n1', 'settings.json', readSettings],
   ['0.6.0', 'n2', 'settings.json', readSettings],
+  ['0.7.0', 'n1', 'state.json', readState],
+  ['0.7.0', 'n2', 'state.json', readState],
+  ['0.7.0', 'n1', 'settings.json', readSettings],
+  ['0.7.0', 'n2', 'settings.json', readSettings],
 ] as const)('release %s: %s/%s loads with all its fields', async ([release, node, file, read]) => {
   const paths = pathsOf(node, { KEMARI_STATE_DIR: releasedPath(release) });
   expect(await read(paths)).toEqual(JSON.parse(released(release, `${node}/${file}`)));
@@ -69,9 +74,14 @@ test('release 0.5.0: state.json keeps its reference to a journal', async () => {
   expect(await readState(paths)).toEqual(JSON.parse(released('0.5.0', 'journal/state.json')));
 });
 
-test.for(['n1', 'n2'])('release 0.6.0: %s/disk-claim.json loads with all its fields', async (node) => {
-  const paths = pathsOf(node, { KEMARI_STATE_DIR: releasedPath('0.6.0') });
-  const stored = JSON.parse(released('0.6.0', `${node}/disk-claim.json`)) as object;
+test.for([
+  ['0.6.0', 'n1'],
+  ['0.6.0', 'n2'],
+  ['0.7.0', 'n1'],
+  ['0.7.0', 'n2'],
+] as const)('release %s: %s/disk-claim.json loads with all its fields', async ([release, node]) => {
+  const paths = pathsOf(node, { KEMARI_STATE_DIR: releasedPath(release) });
+  const stored = JSON.parse(released(release, `${node}/disk-claim.json`)) as object;
   expect(await readStoredClaim(paths)).toEqual({ ...stored, is_held: false });
 });
 
@@ -82,6 +92,12 @@ test('release 0.6.0: ram-mismatches.json loads with all its fields', async () =>
   await writeFile(file, stored);
   expect(await new RamMismatches(folder).clear()).toBe(3);
   expect(JSON.parse(await readFile(file, 'utf8'))).toEqual({ ...(JSON.parse(stored) as object), pages: 0 });
+});
+
+test('release 0.7.0: the definition that adopt has saved loads with all its fields', () => {
+  const stored = released('0.7.0', 'adopted.xml');
+  const origin: unknown = JSON.parse(/\{.*\}/.exec(stored)?.[0] ?? '');
+  expect(parseSaved(stored)).toEqual({ origin, xml: released('0.7.0', 'vm1.xml') });
 });
 
 test('release 0.4.0: .selftest.json loads with all its fields', async () => {
@@ -98,14 +114,14 @@ test('release 0.4.0: witness.key loads and keeps its ID', async () => {
   expect((await readWitnessKey(path)).id).toBe('bcb3c9ddb01fa914');
 });
 
-test.for(['0.1.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0'] as const)(
+test.for(['0.1.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0'] as const)(
   'release %s: the domain XML is accepted',
   (release) => {
     expect(() => readDomain(released(release, 'vm1.xml'), 'vm1.xml')).not.toThrow();
   },
 );
 
-test.for(['0.3.0', '0.4.0', '0.5.0', '0.6.0'] as const)(
+test.for(['0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0'] as const)(
   'release %s: the help still lists each command',
   (release) => {
     const listed = (help: string) =>

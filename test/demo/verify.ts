@@ -34,6 +34,7 @@ async function expectReleasedFields(lab: Lab, node: string, role: string): Promi
     ...lostFields(JSON.parse(released('0.4.0', `status-${role}.json`)), list),
     ...lostFields(JSON.parse(released('0.5.0', `status-${role}.json`)), list),
     ...lostFields(JSON.parse(released('0.6.0', `status-${role}.json`)), list),
+    ...lostFields(JSON.parse(released('0.7.0', `status-${role}.json`)), list),
   ];
   // The keys of peer_disks are node names, not fields. The demo's guest has no TPM and no drive.
   expect(lost.filter((path) => !/\.(peer_disks\.\w+(\.tpm)?|engine\.drives)$/.test(path))).toEqual([]);

@@ -36,7 +36,7 @@ test('an engine of release 0.1.0 has no samples for the newer counters', async (
   expect(lines.filter((line) => line.startsWith('kemari_pause'))).toEqual([]);
 });
 
-test.for(['0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0'] as const)(
+test.for(['0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0'] as const)(
   'every metric of release %s keeps its type and its labels',
   async (release) => {
     const [status] = JSON.parse(released(release, 'status-primary.json')) as [

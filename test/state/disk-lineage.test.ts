@@ -78,6 +78,7 @@ test.for([
   ['0.4.0', 6],
   ['0.5.0', 2],
   ['0.6.0', 2],
+  ['0.7.0', 2],
 ] as const)(
   'the record of release %s matches its bitmap, and reveals a replaced disk',
   async ([release, generation]) => {

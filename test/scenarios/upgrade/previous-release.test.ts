@@ -100,7 +100,7 @@ async function jsonOutputs(guest: ProtectedGuest, directory: string) {
   };
 }
 
-test.for(['0.2.0', '0.3.0', '0.5.0', '0.6.0'])(
+test.for(['0.2.0', '0.3.0', '0.5.0', '0.6.0', '0.7.0'])(
   'the backups of release %s are restored, and the commands keep their JSON fields',
   async (release, context) => {
     const guest = await startPrevious(context, release);

@@ -157,6 +157,12 @@ fn released_record_still_loads() {
         Uuid::from_u128(0x1951_9de4_3e1f_4a02_b6e4_3787_c4a7_aea5),
         Uuid::from_u128(0xcda6_9800_dfd8_4779_80cd_798f_ed01_bb87),
     );
+    check_released_record(
+        "0.7.0",
+        2,
+        Uuid::from_u128(0x63be_efa7_b213_4b2b_ba94_96ee_0318_b020),
+        Uuid::from_u128(0xb41e_f34e_2e07_449c_bb36_03ca_1fc3_3f86),
+    );
 }
 
 /// The stamp depends on the original image file, so this function gives the released file the stamp of a new image.

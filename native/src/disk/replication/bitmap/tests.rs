@@ -263,6 +263,8 @@ fn released_bitmaps_still_load() {
     let fifth_tpm_id = "5ff98e1f-08c5-856d-8ce4-fc734db15f3c";
     let sixth_id = "90196f69-a353-8783-b2a7-e6f812c31041";
     let sixth_tpm_id = "95f289be-dcca-81de-b286-9d8fb19bfde6";
+    let seventh_id = "832a714a-a83a-8042-a9c7-d7d463cd5381";
+    let seventh_tpm_id = "16a933e6-1262-82c6-bc34-ed3cbbac5f21";
     for (path, id, bytes, parts, dirty_parts) in [
         ("0.1.0/n1/vda.marks", first_id, 16 << 20, 256, 256),
         ("0.1.0/n2/vda.marks", first_id, 16 << 20, 256, 0),
@@ -282,6 +284,10 @@ fn released_bitmaps_still_load() {
         ("0.6.0/n1/tpm.marks", sixth_tpm_id, 512 << 10, 8, 8),
         ("0.6.0/n2/vda.marks", sixth_id, 1 << 20, 16, 1),
         ("0.6.0/n2/tpm.marks", sixth_tpm_id, 512 << 10, 8, 8),
+        ("0.7.0/n1/vda.marks", seventh_id, 1 << 20, 16, 16),
+        ("0.7.0/n1/tpm.marks", seventh_tpm_id, 512 << 10, 8, 8),
+        ("0.7.0/n2/vda.marks", seventh_id, 1 << 20, 16, 16),
+        ("0.7.0/n2/tpm.marks", seventh_tpm_id, 512 << 10, 8, 8),
     ] {
         let file = fs::read(released.join(path)).expect("read the fixture");
         let (page, bits) = file.split_first_chunk().expect("header page");
