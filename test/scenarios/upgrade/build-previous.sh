@@ -33,8 +33,9 @@ build() (
 	echo "$key" >key
 )
 
-build 0.6.0 a01a5106
+build 0.7.0 48b17051
 [ "${1:-}" != --last ] || exit 0
+build 0.6.0 a01a5106
 build 0.5.0 7093b9dc
 build 0.4.0 b29e199c
 build 0.3.0 36a23c8

@@ -1,7 +1,7 @@
 // The upgrade from the last release, of a VM that the README's commands have created and tuned. The gate runs this test.
 import { expect, test } from 'vitest';
 import { ask } from '../../lab/kemari/guest-shell.js';
-import { createCommand } from '../../lab/kemari/resource.js';
+import { createCommand, moveCommand } from '../../lab/kemari/resource.js';
 import { setUpWitnesses } from '../../lab/kemari/witness.js';
 import { startPcsd } from '../../lab/pcsd.js';
 import { duringSlowAction } from '../../lab/slow-action.js';
@@ -10,14 +10,15 @@ import { kemari, outputOf } from '../operations/disk-commands.js';
 import { installRemoteShell, verifyFrom } from '../operations/remote-shell.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 import { FileCopies } from './file-copies.js';
-import { underLoad, upgradeNode } from './procedure.js';
+import { IMAGE, underLoad, upgradeNode } from './procedure.js';
 import { engineRelease, failOverTo, install, startPrevious } from './releases.js';
+import { ResyncDetector } from './resync-detector.js';
 
 // Beside another test cluster, the steps take ten minutes.
-test('a rolling upgrade from 0.6.0 of a guest that copies files, with a power cut in each direction while the releases are mixed', async (context) => {
+test('a rolling upgrade from 0.7.0 of a guest that copies files, with a move and a power cut in each direction while the releases are mixed, and without a full resync', async (context) => {
   const guest = await startPrevious(
     context,
-    '0.6.0',
+    '0.7.0',
     () => ProtectedGuest.hosts({ default_timers: true, qdevice: true, fence_duration_s: 10 }),
     createCommand(RESOURCE, { disk_mode: 'replicated' }),
   );
@@ -42,8 +43,15 @@ test('a rolling upgrade from 0.6.0 of a guest that copies files, with a power cu
     expect(await ask(lab, COUNTER_PORT, 'pool 96')).toBe('pool 96');
     expect(await ask(lab, COUNTER_PORT, 'mix 96 4000')).toMatch(/^mix \d/);
     const { primary: older, secondary: newer } = await guest.armed();
+    const detector = await ResyncDetector.start(lab, IMAGE);
     await upgradeNode(guest, newer, (node) => install(guest, node));
     await settle();
+    await detector.expectNoFullResync('the upgrade of the secondary');
+    for (const target of [newer, older]) {
+      await lab.node(target).run(moveCommand(RESOURCE, target));
+      expect(await settle()).toBe(target);
+      await detector.expectNoFullResync(`the move to ${target}`);
+    }
     await tune(newer);
     await guest.armed();
     await duringSlowAction(lab, newer, async () => {
@@ -55,10 +63,13 @@ test('a rolling upgrade from 0.6.0 of a guest that copies files, with a power cu
     expect(await settle()).toBe(newer);
     expect(await engineRelease(guest, newer)).toBe('current');
     await expectEqualRam(newer);
-    await failOverTo(guest, settle, older, '0.6.0');
+    await failOverTo(guest, settle, older, '0.7.0');
+    await detector.expectNoFullResync('a power cut');
     await upgradeNode(guest, older, (node) => install(guest, node));
     await settle();
     expect(await guest.armed()).toMatchObject({ primary: newer });
+    await detector.expectNoFullResync('the upgrade of the second node');
+    await detector.stop();
     await expectEqualRam(newer);
     expect(await ask(lab, COUNTER_PORT, 'verify')).toBe('verify 1');
     await copies.stop();
