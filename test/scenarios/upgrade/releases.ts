@@ -78,5 +78,7 @@ export async function failOverTo(
   await guest.armed();
   await cutPower(guest);
   expect(await settle()).toBe(survivor);
-  expect(await engineRelease(guest, survivor)).toBe(release);
+  // The engine of the last release can be identical to the current one, which `engineRelease` would then name.
+  const built = `/run/project/${release === 'current' ? '.' : `${PREVIOUS}/${release}`}/dist/kemari-engine`;
+  await guest.lab.node(survivor).run(['bash', '-c', 'cmp /proc/$(pidof kemari-engine)/exe "$0"', built]);
 }
