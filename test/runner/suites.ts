@@ -126,6 +126,7 @@ export const CORE_SUITE: Suite = {
     ],
     `${scenarios('faults')}crash.test.ts`,
     `${scenarios('packages')}system-packages.test.ts`,
+    `${scenarios('storage')}rollback-secondary.test.ts`,
     `${scenarios('upgrade')}last-release.test.ts`,
     ...agentTests('actions', 'promote'),
   ],
