@@ -16,8 +16,7 @@ import { isPlainRestart } from '../fencing/scheduled-steps.js';
 import { actionBudget, isRunByPacemaker } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { ToolTimeoutError } from '../pacemaker/growing-timeout.js';
-import { simulate } from '../pacemaker/simulate.js';
-import { nextTransition } from '../pacemaker/transition-graph.js';
+import { nextTransition, simulate } from '../pacemaker/simulate.js';
 import { discountTimeout, timedOutAction } from '../pacemaker/workarounds/timeout-restart.js';
 import { ensureSupervisor } from '../supervisor/client/await-supervisor.js';
 import { logWarning } from './action-log.js';
@@ -75,13 +74,13 @@ function despiteStall<Result>(query: () => Promise<Result>): Promise<Result> {
 
 /** Whether Pacemaker starts the instance again on this node, once the timeout of `action` no longer counts against it. */
 async function isRestart(
-  { resource, run_dir }: ResourcePaths,
+  { resource }: ResourcePaths,
   node: string,
   action: string,
   left: () => number,
 ): Promise<boolean> {
   const isPlanned = async () =>
-    isPlainRestart(await despiteStall(() => nextTransition(run_dir, undefined, left())), { resource, node });
+    isPlainRestart(await despiteStall(() => nextTransition(left())), { resource, node });
   if (await isPlanned()) return true;
   if (!(await discountTimeout(resource, node, action))) return false;
   // The new count takes a moment to reach the CIB.

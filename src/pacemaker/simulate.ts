@@ -1,35 +1,79 @@
+// What Pacemaker would do now. crm_simulate runs the scheduler's own code on the local copy of the CIB.
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { limits } from '../common/limits.js';
-import { descendants, type Element } from '../common/xml.js';
+import { descendants } from '../common/xml.js';
 import { parseCib } from './cib.js';
 import { readClusterStatus, type ClusterStatus } from './cluster-status.js';
+import { parseScore } from './resource-settings.js';
 import { tool } from './tools.js';
+import { readGraph, type TransitionGraph } from './transition-graph.js';
 
-/** What the scheduler would do now. */
-export interface Simulation {
+export interface Simulation extends TransitionGraph {
   /** The cluster after the transition. */
   readonly outcome: ClusterStatus;
   /** The nodes that have an instance of the resource after the transition. */
   nodesOf(resource: string): string[];
-  includes(action: 'start' | 'stop', resource: string, node: string): boolean;
+  includes(operation: string, resource: string, node: string): boolean;
 }
 
-/** @throws AgentError if the cluster does not answer */
-export async function simulate(timeout_ms: number): Promise<Simulation> {
-  const args = ['--live-check', '--simulate', '--output-as=xml'];
-  const output = parseCib(await tool('crm_simulate', args, limits.cib_bytes, timeout_ms), 'crm_simulate');
-  const section = (name: string): Element => ({ ...output, children: descendants(output, name) });
-  const outcome = readClusterStatus(section('revised_cluster_status'));
-  const isInstance = (id: string | undefined, resource: string) => id?.replace(/:\d+$/, '') === resource;
+/**
+ * The only caller of crm_simulate. Its files are in RAM, because it would otherwise flush a copy of the CIB to a disk
+ * that may be busy.
+ * @param assumed an action that the scheduler should take for successful, as `RESOURCE_ACTION_0@NODE`
+ * @throws AgentError if the cluster does not answer
+ */
+async function runScheduler(mode: readonly string[], timeout_ms: number, assumed?: string) {
+  const directory = await mkdtemp('/dev/shm/kemari-scheduler-');
+  const files = ['--save-graph', `${directory}/graph`, '--save-output', `${directory}/cib`];
+  const args = ['--live-check', ...mode, '--output-as=xml', ...files];
+  if (assumed !== undefined) args.push('--op-inject', `${assumed}=0`);
+  try {
+    const output = parseCib(await tool('crm_simulate', args, limits.cib_bytes, timeout_ms), 'crm_simulate');
+    const graph = parseCib(await readFile(`${directory}/graph`, 'utf8'), 'crm_simulate');
+    return { output, graph: readGraph(graph) };
+  } finally {
+    await rm(directory, { recursive: true, force: true });
+  }
+}
+
+const isInstance = (id: string | undefined, resource: string) => id?.replace(/:\d+$/, '') === resource;
+
+/** The next transition. This is faster than `simulate`. */
+export async function nextTransition(
+  timeout_ms: number = limits.whole_cib_ms,
+  assumed?: string,
+): Promise<TransitionGraph> {
+  return (await runScheduler(['--run', '--quiet'], timeout_ms, assumed)).graph;
+}
+
+/** The next transition and its result. */
+export async function simulate(timeout_ms: number, assumed?: string): Promise<Simulation> {
+  const { output, graph } = await runScheduler(['--simulate'], timeout_ms, assumed);
+  const outcome = readClusterStatus({ ...output, children: descendants(output, 'revised_cluster_status') });
   return {
+    ...graph,
     outcome,
     nodesOf: (resource) =>
       outcome.instances.filter((one) => isInstance(one.resource, resource)).map(({ node }) => node),
-    includes: (action, resource, node) =>
-      descendants(section('transition'), 'rsc_action').some(
-        ({ attributes }) =>
-          attributes.get('op') === action &&
-          attributes.get('node') === node &&
-          isInstance(attributes.get('resource'), resource),
+    includes: (operation, resource, node) =>
+      graph.actions.some(
+        (one) =>
+          one.kind === 'resource' &&
+          one.operation === operation &&
+          one.resource === resource &&
+          one.node === node,
       ),
   };
+}
+
+/** The final promotion score on each node that has an instance. The scheduler never promotes a node with a negative one. */
+export async function promotionScores(resource: string): Promise<ReadonlyMap<string, number>> {
+  const { output } = await runScheduler(['--show-scores'], limits.whole_cib_ms);
+  const scores = new Map<string, number>();
+  for (const { attributes } of descendants(output, 'promotion_score')) {
+    const node = attributes.get('node');
+    if (node !== undefined && isInstance(attributes.get('id'), resource))
+      scores.set(node, parseScore(attributes.get('score')));
+  }
+  return scores;
 }

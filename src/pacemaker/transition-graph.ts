@@ -1,10 +1,5 @@
-// The transition that Pacemaker would start now. crm_simulate runs the scheduler's own code on the local copy of the CIB.
-import { randomUUID } from 'node:crypto';
-import { readFile, rm } from 'node:fs/promises';
-import { limits } from '../common/limits.js';
+// Reads the graph of a transition. Pure.
 import { descendants, type Element } from '../common/xml.js';
-import { parseCib } from './cib.js';
-import { tool } from './tools.js';
 
 export interface GraphAction {
   /** A `pseudo` action only orders other actions. */
@@ -28,29 +23,6 @@ export interface TransitionGraph {
 
 const KINDS: Readonly<Record<string, GraphAction['kind']>> = { rsc_op: 'resource', pseudo_event: 'pseudo' };
 
-/**
- * @param directory holds the temporary files. By default, crm_simulate flushes a copy of the CIB to a disk that may be busy.
- * @param assumed an action that the scheduler should take for successful, as `RESOURCE_ACTION_0@NODE`
- * @throws AgentError if the cluster does not answer
- */
-export async function nextTransition(
-  directory: string,
-  assumed?: string,
-  timeout_ms: number = limits.whole_cib_ms,
-): Promise<TransitionGraph> {
-  const prefix = `${directory}/${randomUUID()}`;
-  const [graph, cib] = [`${prefix}.graph`, `${prefix}.cib`];
-  const args = ['--live-check', '--run', '--quiet', '--save-graph', graph, '--save-output', cib];
-  if (assumed !== undefined) args.push('--op-inject', `${assumed}=0`);
-  try {
-    await tool('crm_simulate', args, limits.cib_bytes, timeout_ms);
-    return readGraph(parseCib(await readFile(graph, 'utf8'), 'crm_simulate'));
-  } finally {
-    await Promise.all([graph, cib].map((file) => rm(file, { force: true })));
-  }
-}
-
-/** Pure. */
 export function readGraph(graph: Element): TransitionGraph {
   const actions = new Map<string | undefined, GraphAction>();
   for (const synapse of descendants(graph, 'synapse')) {

@@ -1,5 +1,5 @@
 // Runs Pacemaker's scheduler on the CIB after the loss of the primary n1. n2 has the replica.
-import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, vi } from 'vitest';
@@ -8,7 +8,7 @@ import { scheduledDemotion, scheduledSteps } from '../../src/fencing/scheduled-s
 import { isPromotedAfter } from '../../src/pacemaker/constraints.js';
 import { pendingActions } from '../../src/pacemaker/pending-actions.js';
 import { areAttemptsUsedUp, fencingOptions } from '../../src/pacemaker/request-fencing.js';
-import { nextTransition } from '../../src/pacemaker/transition-graph.js';
+import { nextTransition } from '../../src/pacemaker/simulate.js';
 import { testWithPacemaker as test } from '../fixtures/cib-file.js';
 import { cibOf, IP_FIRST, VM_FIRST, type Cluster } from '../fixtures/lost-primary-cib.js';
 
@@ -35,8 +35,8 @@ const ban = (role = '') =>
   constrained(`<rsc_location id="ban" rsc="vm1-clone" node="n2" score="-INFINITY" ${role}/>`);
 const withoutQuorum: Edit = (xml) => xml.replace('have-quorum="1"', 'have-quorum="0"');
 
-/** Points the cluster tools at the CIB, and returns a directory for their files. */
-async function useCib(cluster: Cluster, ...edits: Edit[]): Promise<string> {
+/** Points the cluster tools at the CIB. */
+async function useCib(cluster: Cluster, ...edits: Edit[]): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'kemari-transition-'));
   onTestFinished(async () => {
     vi.unstubAllEnvs();
@@ -46,7 +46,6 @@ async function useCib(cluster: Cluster, ...edits: Edit[]): Promise<string> {
   await writeFile(join(folder, 'cib.xml'), xml);
   vi.stubEnv('CIB_file', join(folder, 'cib.xml'));
   vi.stubEnv('PATH', `${process.env['PATH'] ?? ''}:/usr/sbin`);
-  return folder;
 }
 
 const FENCE_FIRST = { vm: {} };
@@ -80,15 +79,15 @@ test.for<[string, Cluster, Edit[], string]>([
   ['an order before a resource on the fenced node', { orders: [VM_FIRST] }, [fenced], 'resume'],
   ['an order before a resource beside the crashed guest', { orders: [VM_FIRST] }, [crashed], 'resume'],
 ])('the steps with %s', async ([, cluster, edits, expected]) => {
-  const folder = await useCib(cluster, ...edits);
-  const { fencings, may_resume } = scheduledSteps(await nextTransition(folder), INSTANCE, 'n1');
+  await useCib(cluster, ...edits);
+  const { fencings, may_resume } = scheduledSteps(await nextTransition(), INSTANCE, 'n1');
   const steps = [...fencings.map(({ node = '' }) => `fence ${node}`), ...(may_resume ? ['resume'] : [])];
   expect(steps.join(', ')).toBe(expected);
-  expect(await readdir(folder)).toEqual(['cib.xml']);
 });
 
 test('a lost node is not fenced for a VM that does not wait for it', async () => {
-  const graph = await nextTransition(await useCib({}, ban()));
+  await useCib({}, ban());
+  const graph = await nextTransition();
   expect(scheduledSteps(graph, INSTANCE, 'n3').fencings).toEqual([]);
 });
 
@@ -103,7 +102,8 @@ test.for<[Cluster['properties'], string]>([
   ],
   [{ 'priority-fencing-delay': '10s' }, '--reboot=n1 --delay=10 --tolerance=3 --timeout=60'],
 ])('the fence request with the properties %j', async ([properties = {}, expected]) => {
-  const graph = await nextTransition(await useCib({ properties, clone: { priority: '1' } }, twoNodes));
+  await useCib({ properties, clone: { priority: '1' } }, twoNodes);
+  const graph = await nextTransition();
   const options = scheduledSteps(graph, INSTANCE, 'n1').fencings.flatMap((action) =>
     fencingOptions(action, graph.fencing_timeout, 2500),
   );
@@ -118,13 +118,15 @@ test.for<[string, Cluster, Edit[], string?]>([
   ['no quorum and the policy freeze', FREEZE, [withoutQuorum]],
   ['a disabled VM, which Pacemaker stops itself', { clone: { 'target-role': 'Stopped' } }, []],
 ])('the demotion of a resumed guest with %s', async ([, cluster, edits, expected]) => {
-  const graph = await nextTransition(await useCib(cluster, fenced, ...edits), 'vm1_promote_0@n2');
+  await useCib(cluster, fenced, ...edits);
+  const graph = await nextTransition(undefined, 'vm1_promote_0@n2');
   expect(scheduledDemotion(graph, INSTANCE)).toBe(expected);
 });
 
 test('a resumed guest moves if the scheduler promotes another node', async () => {
   const alive: Edit = (xml) => xml.replace(LOST, ONLINE).replace('operation="promote"', 'operation="demote"');
-  const graph = await nextTransition(await useCib({}, alive, ban('role="Promoted"')), 'vm1_promote_0@n2');
+  await useCib({}, alive, ban('role="Promoted"'));
+  const graph = await nextTransition(undefined, 'vm1_promote_0@n2');
   expect(scheduledDemotion(graph, INSTANCE)).toBe('move');
 });
 

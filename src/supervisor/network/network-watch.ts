@@ -8,7 +8,7 @@ import { limits } from '../../common/limits.js';
 import type { Problem } from '../../common/reason-code.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { READY_SCORE, YIELDING_SCORE, type NetworkStance } from '../../fencing/promotion/score.js';
-import { promotionScores } from '../../pacemaker/promotion-scores.js';
+import { promotionScores } from '../../pacemaker/simulate.js';
 import { BANNED } from '../model/score-attribute.js';
 import type { EngineSession } from '../process/engine-session.js';
 import {

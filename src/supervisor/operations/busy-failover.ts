@@ -19,7 +19,8 @@ import { describeAction, pendingActions, type PendingAction } from '../../pacema
 import { controllerState, IDLE } from '../../pacemaker/report-failure.js';
 import { areAttemptsUsedUp, fencingOptions, requestFencing } from '../../pacemaker/request-fencing.js';
 import { cibConfiguration, fencingHistory } from '../../pacemaker/tools.js';
-import { nextTransition, type GraphAction } from '../../pacemaker/transition-graph.js';
+import { nextTransition } from '../../pacemaker/simulate.js';
+import type { GraphAction } from '../../pacemaker/transition-graph.js';
 import type { SupervisorParts } from '../cluster/parts.js';
 import type { FencingCoordinator } from '../fencing/fencing-coordinator.js';
 import type { ResourceState } from '../instance/resource-state.js';
@@ -84,7 +85,7 @@ export class BusyFailover {
   }
 
   async #overtake(waits_for: string, pending: readonly PendingAction[]): Promise<void> {
-    const { launch, paths, log } = this.#parts;
+    const { launch, log } = this.#parts;
     const engine = await this.#state.requireSession().status();
     const peer = engine.peer.node ?? undefined;
     const { clone, is_peer_lost, is_promotable } = await this.#coordinator.checkFailover(engine);
@@ -92,7 +93,7 @@ export class BusyFailover {
     if (clone === undefined || !(needsFencing || is_promotable)) return;
     // The record of an action can outlive it.
     if (((await controllerState()) ?? IDLE) === IDLE) return;
-    const [graph, cib] = await Promise.all([nextTransition(paths.run_dir), cibConfiguration()]);
+    const [graph, cib] = await Promise.all([nextTransition(), cibConfiguration()]);
     const { fencings, may_resume } = scheduledSteps(graph, { ...launch, clone }, peer);
     for (const action of fencings) await this.#fence(action, graph.fencing_timeout, cib, engine, waits_for);
     // The scheduler takes a pending promote for complete, so its graph lacks that action.

@@ -8,7 +8,7 @@ import { scheduledDemotion } from '../../fencing/scheduled-steps.js';
 import { clusterView } from '../../pacemaker/dc-query.js';
 import { pendingActions } from '../../pacemaker/pending-actions.js';
 import { controllerState, IDLE } from '../../pacemaker/report-failure.js';
-import { nextTransition } from '../../pacemaker/transition-graph.js';
+import { nextTransition } from '../../pacemaker/simulate.js';
 import { parseNodeState } from '../../state/attribute.js';
 import { chooseSwapGeneration } from './swap-generation.js';
 import { awaitTarget } from './await-target.js';
@@ -85,7 +85,7 @@ export class Demoter {
    * would do after that promote, for example about a ban of the Promoted role.
    */
   async demoteIfUnwanted(): Promise<void> {
-    const [{ launch, paths, store, log }, { earlyResume, local }] = [this.#parts, this.#state];
+    const [{ launch, store, log }, { earlyResume, local }] = [this.#parts, this.#state];
     const { resource, node } = launch;
     // The administrator can still take a change back while Pacemaker is busy.
     const hasOtherAction = (await pendingActions()).some((one) => one.resource !== resource);
@@ -93,7 +93,7 @@ export class Demoter {
     // A restarted Pacemaker lacks the score until its probe.
     const { nodes } = await clusterView(resource, node, limits.cluster_tool_ms);
     if (nodes.get(node)?.role !== 'unpromoted') return;
-    const graph = await nextTransition(paths.run_dir, `${resource}_promote_0@${node}`);
+    const graph = await nextTransition(limits.whole_cib_ms, `${resource}_promote_0@${node}`);
     const [outcome, { since }] = [scheduledDemotion(graph, launch), earlyResume];
     if (outcome === undefined || since === undefined || store.model.operations.length > 0) return;
     const isInGrace = local.seen?.state === 'protected' && monotonic() - since < limits.unpromoted_ms;

@@ -1,7 +1,6 @@
-import { dirname } from 'node:path';
 import { expect } from 'vitest';
 import { isPlainRestart } from '../../../src/fencing/scheduled-steps.js';
-import { nextTransition } from '../../../src/pacemaker/transition-graph.js';
+import { nextTransition } from '../../../src/pacemaker/simulate.js';
 import { timedOutAction } from '../../../src/pacemaker/workarounds/timeout-restart.js';
 import {
   AFTER_STORAGE,
@@ -14,7 +13,7 @@ import { withFailedMonitor, withStandby } from '../../fixtures/timed-out.js';
 
 const TIMEOUT_MS = 60_000;
 const restarts = async (cib: CibFile, node: string) =>
-  isPlainRestart(await nextTransition(dirname(cib.path), undefined, TIMEOUT_MS), { resource: 'vm1', node });
+  isPlainRestart(await nextTransition(TIMEOUT_MS), { resource: 'vm1', node });
 
 test('a timeout counts only on its own node, and a verdict does not count', async () => {
   const cib = await CibFile.protected();

@@ -1,7 +1,7 @@
 import { pino } from 'pino';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { EngineState, PortStatus } from '../../../src/engine/messages.js';
-import { promotionScores } from '../../../src/pacemaker/promotion-scores.js';
+import { promotionScores } from '../../../src/pacemaker/simulate.js';
 import { queryAttributes } from '../../../src/pacemaker/tools.js';
 import { NetworkWatch } from '../../../src/supervisor/network/network-watch.js';
 import { ClusterReader } from '../../../src/supervisor/cluster/cluster-reader.js';
@@ -9,7 +9,7 @@ import { SCHEDULE } from '../../../src/supervisor/model/schedule.js';
 import { Store } from '../../../src/supervisor/model/store.js';
 
 vi.mock('../../../src/pacemaker/tools.js', () => ({ queryAttributes: vi.fn() }));
-vi.mock('../../../src/pacemaker/promotion-scores.js', () => ({ promotionScores: vi.fn() }));
+vi.mock('../../../src/pacemaker/simulate.js', () => ({ promotionScores: vi.fn() }));
 vi.mock('../../../src/common/clock.js', () => ({ monotonic: () => Date.now() }));
 
 const announce = vi.fn(() => Promise.resolve());

@@ -10,7 +10,7 @@ import { Demoter } from '../../../src/supervisor/operations/demote.js';
 
 vi.mock('../../../src/fencing/scheduled-steps.js');
 vi.mock('../../../src/pacemaker/pending-actions.js');
-vi.mock('../../../src/pacemaker/transition-graph.js');
+vi.mock('../../../src/pacemaker/simulate.js');
 vi.mock('../../../src/pacemaker/report-failure.js', () => ({
   IDLE: 'S_IDLE',
   controllerState: () => Promise.resolve('S_TRANSITION_ENGINE'),

@@ -7,14 +7,15 @@ import * as pending from '../../../../src/pacemaker/pending-actions.js';
 import * as controller from '../../../../src/pacemaker/report-failure.js';
 import * as fencer from '../../../../src/pacemaker/request-fencing.js';
 import * as tools from '../../../../src/pacemaker/tools.js';
-import * as graph from '../../../../src/pacemaker/transition-graph.js';
+import * as scheduler from '../../../../src/pacemaker/simulate.js';
+import type { TransitionGraph } from '../../../../src/pacemaker/transition-graph.js';
 import * as constraints from '../../../../src/pacemaker/update-constraint.js';
 import { after, caller, peerOf, sleep, type NodeName } from './process.js';
 
 const SLOW_START = { resource: 'slow', operation: 'start', node: 'n2' };
 
 /** The scheduler always fences the peer and promotes this node, because safety must not depend on its choice. */
-function takeOverFromPeer(me: NodeName): graph.TransitionGraph {
+function takeOverFromPeer(me: NodeName): TransitionGraph {
   const action = { resource: 'vm1', meta: () => undefined, inputs: () => [] };
   const actions = [
     { ...action, kind: 'cluster', operation: 'stonith', node: peerOf(me) },
@@ -68,7 +69,7 @@ export class Cluster {
     );
     vi.spyOn(pending, 'pendingActions').mockImplementation(tool(() => (this.is_busy ? [SLOW_START] : [])));
     vi.spyOn(controller, 'controllerState').mockImplementation(tool(() => 'S_TRANSITION_ENGINE'));
-    vi.spyOn(graph, 'nextTransition').mockImplementation(tool(takeOverFromPeer));
+    vi.spyOn(scheduler, 'nextTransition').mockImplementation(tool(takeOverFromPeer));
     vi.spyOn(fencer, 'requestFencing').mockImplementation(
       tool((me) => {
         this.fencing_requests.add(me);
