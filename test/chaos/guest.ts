@@ -24,6 +24,8 @@ export interface GuestOptions extends GuestKind {
   /** The size of the small guest's disk. */
   readonly disk_mib?: number;
   readonly memory_mib?: number;
+  /** Changes the domain XML before the guest boots. */
+  readonly edit?: (xml: string) => string;
 }
 
 /** The small guest's disk. */
@@ -52,7 +54,7 @@ export async function createGuest(guest: ProtectedGuest, options: GuestOptions):
   const xml = domainXml({ memory_mib, ...(hasDisk(options) && { disk: await createImages(guest, options) }) })
     .replace('</interface>', `${filter(address)}$&`)
     .replace('</devices>', compare ? '$&' : `${TPM}$&`);
-  await writeDomain(lab, resource, xml);
+  await writeDomain(lab, resource, options.edit?.(xml) ?? xml);
   const parameters = {
     ...(hasDisk(options) && { disk_mode: disk ?? 'replicated' }),
     // With flush=strict, every commit of the databases would force a checkpoint.

@@ -97,7 +97,8 @@ try {
 const status_check = countChecks(outcomes.flatMap(({ status_checks }) => status_checks));
 console.log(
   `kemari status --check passed ${status_check.passed} times and refused ${status_check.refused} times; ` +
-    `the guest survived ${status_check.power_cuts} power cuts after it, ${status_check.power_cuts_during_faults} of them during a fault`,
+    `the guest survived ${status_check.power_cuts} power cuts after it, ${status_check.power_cuts_during_faults} of them during a fault` +
+    (admin ? `, and ${status_check.restarts} restarts of the cluster` : ''),
 );
 const gaps = percentilesOf(outcomes.map(({ gap_ms }) => gap_ms));
 console.log(

@@ -1,6 +1,7 @@
 // The invariant of every chaos run: if `kemari status --check` passes, a power cut of the primary or of the secondary
 // leaves the guest reachable on the same connection.
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { SiteStop } from '../lab/site.js';
 import { duringSlowAction } from '../lab/slow-action.js';
 import { waitFor } from '../lab/wait-for.js';
 import type { ProtectedGuest } from '../scenarios/protected-guest.js';
@@ -29,6 +30,8 @@ export interface StatusCheck {
   /** The longest gap between replies around the power cut. Null if the power was not cut. */
   readonly gap_ms: number | null;
   readonly victim?: Side | undefined;
+  /** How the whole cluster was stopped after the check, if it was. */
+  readonly restart?: SiteStop;
 }
 
 export interface CheckedOutcome extends Outcome {
@@ -68,13 +71,13 @@ async function askNode({ lab, resource }: ProtectedGuest, node: string): Promise
 }
 
 /** An operator can ask either node, so one passing check is a promise. */
-async function ask(guest: ProtectedGuest): Promise<Answer> {
+export async function ask(guest: ProtectedGuest): Promise<Answer> {
   const answers = await Promise.all(guest.lab.nodes.map((node) => askNode(guest, node)));
   return answers.find((answer) => 'primary' in answer) ?? answers[0] ?? { refusal: 'no node' };
 }
 
 /** Returns the primary that the passing check names. */
-function waitUntilPassing(guest: ProtectedGuest): Promise<string> {
+export function waitUntilPassing(guest: ProtectedGuest): Promise<string> {
   const passes = async () => {
     const answer = await ask(guest);
     if ('refusal' in answer) throw new Error(answer.refusal);
@@ -208,8 +211,9 @@ export async function injectAndCheckStatus(
   return { ...outcome, status_checks: [...outcome.status_checks, last_check] };
 }
 
-export function describeCheck({ when, refusal, gap_ms, victim = 'primary' }: StatusCheck): string {
+export function describeCheck({ when, refusal, gap_ms, victim = 'primary', restart }: StatusCheck): string {
   if (refusal !== null) return `${when}: --check refused (${refusal})`;
+  if (restart) return `${when}: --check passed, and the guest booted after ${restart} of the cluster`;
   return `${when}: --check passed${gap_ms === null ? '' : `, power cut of the ${victim} with ${gap_ms} ms downtime`}`;
 }
 
@@ -222,5 +226,6 @@ export function countChecks(all: readonly StatusCheck[]) {
     power_cuts: cuts.length,
     power_cuts_during_faults: cuts.filter(({ when }) => when === 'during the fault').length,
     refused,
+    restarts: all.filter(({ restart }) => restart !== undefined).length,
   };
 }

@@ -8,6 +8,12 @@ export interface AdminContext extends FaultContext {
   readonly disk_mode: DiskMode;
   /** Lets the guest end the step on either node. */
   allowMove(): void;
+  /** Lets the small guest flush a block far from its other writes. The databases spread their own writes. */
+  writeDistantBlock(): Promise<unknown>;
+  /** Records why `kemari status --check` has failed during the step, or null if it has passed. */
+  recordCheck(refusal: string | null): void;
+  /** Defers work until the cluster has restarted after the step. */
+  afterRestart(work: () => Promise<unknown>): void;
 }
 
 /** One task of an administrator. Only parameter values, addresses and the choice of nodes outlast its `end`. */

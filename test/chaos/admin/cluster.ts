@@ -3,6 +3,7 @@ import { domainPath } from '../../lab/kemari/domain.js';
 import { SYNC_KEY } from '../../lab/kemari/install.js';
 import type { Lab } from '../../lab/lab.js';
 import type { LabOptions } from '../../lab/settings.js';
+import { installRemoteShell } from '../../scenarios/operations/remote-shell.js';
 import type { ProtectedGuest } from '../../scenarios/protected-guest.js';
 import { createGuest, type GuestOptions } from '../guest.js';
 import { STORAGE, colocate } from './action.js';
@@ -23,6 +24,10 @@ export const OTHER_CONFIG = '/etc/kemari/other.xml';
 export const OTHER_KEY = '/etc/kemari/other.key';
 export const SUFFIX = '-sync';
 
+/** The guest still has its installation medium, and does not boot from it. */
+const CD_IMAGE = '/var/lib/install.iso';
+const CD_ROM = `<disk type='file' device='cdrom'><source file='${CD_IMAGE}'/><target dev='hdc' bus='ide'/></disk>`;
+
 /**
  * The pcs arguments that declare the storage, and that tie the VM's clone to it. The storage's monitor outlasts a stall,
  * because a restart of the storage on both nodes ends the guest.
@@ -40,7 +45,11 @@ export async function createResources(guest: ProtectedGuest, options: GuestOptio
   const everywhere = (command: readonly string[], input = '') =>
     Promise.all(lab.machines.map((node) => lab.node(node).run(command, { input })));
   await pcs(CREATE_STORAGE);
-  await createGuest(guest, options);
+  await everywhere(['truncate', '-s', '1M', CD_IMAGE]);
+  await installRemoteShell(guest);
+  const edit = (xml: string) =>
+    xml.replace('</disk>', `$&${CD_ROM}`).replace('</cmdline>', ' kemari.shell=1$&');
+  await createGuest(guest, { ...options, edit });
   for (const line of storageConstraints(`${resource}-clone`)) await pcs(line);
 
   await everywhere(['cp', domainPath(resource), OTHER_CONFIG]);

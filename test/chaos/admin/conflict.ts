@@ -18,7 +18,7 @@ const EVENTS: Readonly<Record<string, Event>> = {
 
 async function createCopy(context: AdminContext, { lab, resource }: ProtectedGuest): Promise<void> {
   const original = await run(context, 'cat', domainPath(context.guest.resource));
-  const disk = /<disk .*<\/disk>/s.exec(original)?.[0] ?? '';
+  const disk = /<disk .*?<\/disk>/s.exec(original)?.[0] ?? '';
   await writeDomain(lab, resource, domainXml({ number: 2 }).replace('<devices>', `$&${disk}`));
   await run(context, ...createCommand(resource, { disk_mode: context.disk_mode }));
 }

@@ -14,9 +14,9 @@ test('the seed determines the steps', () => {
   expect(adminStepOf(17, 9, 'standby')?.fault.name).toContain('standby');
 });
 
-test('every round changes every parameter, and takes less than 130 steps', () => {
+test('every round changes every parameter, and takes less than 220 steps', () => {
   const names = namesOf(17);
-  expect(names.length).toBeLessThan(130);
+  expect(names.length).toBeLessThan(220);
   expect(names.filter((name) => name.startsWith('lasting fault'))).toHaveLength(8);
   const isChanged = (parameter: string) =>
     names.some((name) => new RegExp(`^(brief )?parameter ${parameter}=`).test(name));
@@ -25,6 +25,27 @@ test('every round changes every parameter, and takes less than 130 steps', () =>
 
 test.for([1, 17, 4711])('the first six steps of seed %i include a push and a conflicting VM', (seed) => {
   expect(namesOf(seed).slice(0, 6).join()).toMatch(/is pushed, and at once: .*a conflicting VM/);
+});
+
+test.for([1, 17, 4711])(
+  'the first 24 steps of seed %i include four rollbacks and four losses of a file',
+  (seed) => {
+    const restarted = roundOf(seed, 0)
+      .slice(0, 24)
+      .filter(({ restart }) => restart !== undefined);
+    for (const kind of ['rollback of', 'loss of a file'])
+      expect(restarted.filter(({ fault }) => fault.name.startsWith(kind))).toHaveLength(4);
+  },
+);
+
+test('the losses take each turn once on each node, also across rounds', () => {
+  const losses = [...namesOf(17), ...namesOf(17, 1)].filter((name) => name.startsWith('loss of a file'));
+  const expected = losses.map(
+    (_, index) =>
+      `loss of a file of the ${index % 2 === 0 ? 'primary' : 'secondary'}, turn ${Math.floor(index / 2)}`,
+  );
+  expect(losses.length).toBeGreaterThan(60);
+  expect(losses).toEqual(expected);
 });
 
 test.for(parameterList)(

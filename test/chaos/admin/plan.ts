@@ -1,6 +1,8 @@
 // Derives the steps of `--admin` from the seed. A run consists of rounds. Each round has every kind of action once, in
-// random order, and a few random faults. Pushes and a conflicting VM have fixed places, so that a short run includes them.
+// random order, and a few random faults. Pushes, a conflicting VM, rollbacks and losses of a file have fixed places, so that
+// a short run includes them.
 import fc from 'fast-check';
+import { SITE_STOPS, type SiteStop } from '../../lab/site.js';
 import { SIDES, otherSide, type Fault, type Side } from '../fault.js';
 import { cables, killed, powerLost } from '../faults.js';
 import { matchesName } from '../former-names.js';
@@ -10,11 +12,13 @@ import { faultsNamed } from '../plan.js';
 import { PACEMAKER_RESTART } from '../sequences/hosts.js';
 import type { Action, AdminContext } from './action.js';
 import { CONFLICT } from './conflict.js';
+import { fileLoss } from './file-loss.js';
 import { NODE_ACTIONS } from './nodes.js';
 import { OTHER_RESOURCE_ACTIONS } from './other-resources.js';
 import { PARAMETER_ACTIONS } from './parameters.js';
 import { PLACEMENT_ACTIONS } from './placement.js';
 import { PUSH, afterPush } from './push.js';
+import { ROLLBACK } from './rollbacks.js';
 import { STALLS } from './stalls.js';
 import { UPKEEP_ACTIONS } from './upkeep.js';
 
@@ -23,6 +27,8 @@ export interface AdminStep {
   readonly holds_ms: number;
   /** The step is an action without a fault. */
   readonly is_planned: boolean;
+  /** The whole cluster restarts after the step, and stops in this way. Otherwise one node loses power. */
+  readonly restart?: SiteStop;
 }
 
 const FAULTS_PER_ROUND = 9;
@@ -30,6 +36,9 @@ const LASTING_PER_ROUND = 8;
 const OVERLAPS_PER_ROUND = 6;
 /** The shuffled steps before the first, second and third group of pushes. */
 const PUSH_POSITIONS = [2, 16, 50];
+/** A rollback and the loss of a file precede the seventh other step of a round, and every third one after it. */
+const DAMAGE_START = 6;
+const DAMAGE_PERIOD = 3;
 /** A search for a name gives up after this many rounds. */
 const ROUNDS_MAX = 500;
 
@@ -117,6 +126,28 @@ const PUSH_GROUP = fc.tuple(
   held(CONFLICT, 0),
 );
 
+/** Adds the steps that damage a node's files. The losses alternate between the nodes, and continue in the next round. */
+function withDamage(steps: readonly AdminStep[], seed: number, round: number): fc.Arbitrary<AdminStep[]> {
+  const count = Math.ceil((steps.length - DAMAGE_START) / DAMAGE_PERIOD);
+  const restarted = (fault: fc.Arbitrary<Action>): fc.Arbitrary<AdminStep> =>
+    fc.record({
+      fault,
+      holds_ms: fc.constant(0),
+      is_planned: fc.constant(false),
+      restart: fc.constantFrom(...SITE_STOPS),
+    });
+  const pairs = Array.from({ length: count }, (_, index) => {
+    const number = round * count + index;
+    const loss = fileLoss(number % 2 === 0 ? 'primary' : 'secondary', seed, Math.floor(number / 2));
+    return fc.tuple(restarted(ROLLBACK), restarted(fc.constant(loss)));
+  });
+  return fc
+    .tuple(...pairs)
+    .map((damage) =>
+      steps.flatMap((step, at) => [...(damage[(at - DAMAGE_START) / DAMAGE_PERIOD] ?? []), step]),
+    );
+}
+
 export function roundOf(seed: number, number: number, kind = DEFAULT_GUEST): readonly AdminStep[] {
   const shuffled = fc
     .tuple(OTHER_STEPS, lastingSteps(kind))
@@ -126,7 +157,8 @@ export function roundOf(seed: number, number: number, kind = DEFAULT_GUEST): rea
     .tuple(shuffled, ...PUSH_POSITIONS.map(() => PUSH_GROUP))
     .map(([steps, ...groups]) =>
       steps.flatMap((step, at) => [...(groups[PUSH_POSITIONS.indexOf(at)] ?? []), step]),
-    );
+    )
+    .chain((steps) => withDamage(steps, seed, number));
   // fast-check favours small numbers unless `unbiased` is set.
   return fc.sample(round, { seed: seed * 10_000 + number, numRuns: 1, unbiased: true }).flat();
 }

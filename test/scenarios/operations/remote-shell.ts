@@ -7,7 +7,7 @@ import { SLOW, kemari } from './disk-commands.js';
 const RSH = `printf '%s\\n' "$2" >"/srv/$1.command"; cat "/srv/$1.out" & exec cat >"/srv/$1.in"`;
 
 export async function installRemoteShell({ lab }: ProtectedGuest): Promise<void> {
-  for (const node of lab.nodes)
+  for (const node of lab.machines)
     await lab.node(node).run(['bash', '-c', `mkfifo /srv/${node}.{command,in,out}`]);
   await lab.node('n1').run(['tee', '/srv/rsh'], { input: RSH });
 }
