@@ -345,7 +345,7 @@ fn start_secondary<G: HostedVm>(
         }
     }
     // A drive may have changed since the previous QEMU started.
-    engine.spec.machine = definitions.active().machine();
+    engine.spec.machine = definitions.activate_without_missing_media();
     Secondary::start(engine, caller)
 }
 

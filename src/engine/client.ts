@@ -239,6 +239,11 @@ export class EngineClient {
     await this.#ask({ command: 'change-medium', name, path, force }, emptyReply, limits.drive_change_ms);
   }
 
+  /** Empties a CD-ROM drive of an unprotected guest until its next cold boot. */
+  async withdrawMedium(name: string): Promise<void> {
+    await this.#ask({ command: 'withdraw-medium', name }, emptyReply, limits.drive_change_ms);
+  }
+
   /** Forces the guest off and invalidates its replica. The state changes to `ended` asynchronously. */
   async endGuest(): Promise<void> {
     await this.#ask({ command: 'end-guest' }, emptyReply, limits.engine_command_ms);

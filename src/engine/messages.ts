@@ -323,6 +323,7 @@ export const engineRequest = v.variant('command', [
     path: v.nullable(v.string()),
     force: v.boolean(),
   }),
+  v.strictObject({ ...command('withdraw-medium'), name: v.string() }),
   v.strictObject(command('end-guest')),
   v.strictObject(command('check-guest')),
   v.strictObject(command('stop')),

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
+use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -22,6 +23,45 @@ struct Entry {
     /// See [`crate::spec::Cdrom::replaces`].
     replaces: String,
     medium: Option<PathBuf>,
+}
+
+/// Returns the configured `machine` with the media that a cold boot on this node would find.
+pub(super) fn for_boot(machine: &Value) -> Value {
+    let mut machine = with_recorded(machine);
+    empty_missing(&mut machine);
+    machine
+}
+
+/// Empties the drives whose image cannot be read. The agent refuses to start a guest that needs such an image to boot.
+pub(super) fn empty_missing(machine: &mut Value) {
+    let drives = machine.get_mut("cdroms").and_then(Value::as_array_mut);
+    for drive in drives.into_iter().flatten() {
+        let Some(image) = drive["medium"].as_str() else {
+            continue;
+        };
+        if let Err(error) = check_image(Path::new(image)) {
+            let name = text(&drive["name"]);
+            tracing::warn!(drive = name, image, %error, "failed to read the CD-ROM image; the drive starts empty");
+            empty(drive);
+        }
+    }
+}
+
+fn check_image(path: &Path) -> io::Result<()> {
+    let kind = fs::metadata(path)?.file_type();
+    if kind.is_file() || kind.is_block_device() {
+        fs::File::open(path).map(drop)
+    } else {
+        Err(io::Error::other("it is not a file or a block device"))
+    }
+}
+
+/// Empties a drive without making it a changed one. The image of the domain XML therefore returns at the next cold boot.
+pub(super) fn empty(drive: &mut Value) {
+    if let Some(fields) = drive.as_object_mut() {
+        fields.insert("medium".to_owned(), Value::Null);
+        fields.remove("format");
+    }
 }
 
 /// Returns the configured `machine` with the recorded media. A recorded image that is no longer usable leaves its drive empty.
@@ -120,6 +160,20 @@ fn text(value: &Value) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_missing_image_leaves_its_drive_empty_until_it_returns() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let image = folder.path().join("a.qcow2");
+        let drive = json!({"name": "sda", "medium": image, "format": "qcow2"});
+        let configured =
+            json!({"media_record": folder.path().join("media.json"), "cdroms": [drive]});
+        let running = for_boot(&configured);
+        assert_eq!(running["cdroms"], json!([{"name": "sda", "medium": null}]));
+        record(&running).expect("record");
+        fs::write(&image, "").expect("an image");
+        assert_eq!(for_boot(&configured), configured);
+    }
 
     #[test]
     fn a_recorded_medium_applies_until_the_domain_xml_changes_or_the_image_is_lost() {

@@ -60,9 +60,7 @@ impl Registry {
         if let Err(error) = media::prune(&spec["machine"]) {
             tracing::warn!(%error, "failed to remove outdated media from the record");
         }
-        let configured = Arc::new(Definition::snapshot(&media::with_recorded(
-            &spec["machine"],
-        ))?);
+        let configured = Arc::new(Definition::snapshot(&media::for_boot(&spec["machine"]))?);
         let state = Mutex::new(State {
             configured: configured.clone(),
             active: configured.clone(),
@@ -102,12 +100,22 @@ impl Registry {
     /// # Errors
     /// If a boot file cannot be read.
     pub fn activate_configured(&self) -> Result<Machine, DefinitionError> {
-        let configured = media::with_recorded(&self.spec["machine"]);
+        let configured = media::for_boot(&self.spec["machine"]);
         let configured = Arc::new(Definition::snapshot(&configured)?);
         self.state().configured = configured.clone();
         let machine = configured.machine();
         self.activate(configured);
         Ok(machine)
+    }
+
+    /// Returns the active machine for a new QEMU. Empties the drives whose image this node has lost since the last one started.
+    pub fn activate_without_missing_media(&self) -> Machine {
+        let active = self.active();
+        let usable = active.modified(media::empty_missing);
+        if usable.description != active.description {
+            self.activate(Arc::new(usable));
+        }
+        self.active().machine()
     }
 
     /// Binds a peer's description to this node's back ends, and validates the result like a local specification.
@@ -169,12 +177,14 @@ impl Registry {
     /// See [`Self::record_media`].
     pub fn change_drive(&self, change: &DriveChange) -> io::Result<()> {
         let changed = self.active().modified(|machine| {
-            if let DriveAction::Resize { .. } = change.action {
+            match change.action {
                 // The storage has the new size.
-                machine["disk_bytes"] = json!([]);
-            } else {
-                let medium = change.action.medium();
-                media::change(machine, change.index, medium, &self.spec["machine"]);
+                DriveAction::Resize { .. } => machine["disk_bytes"] = json!([]),
+                DriveAction::Withdraw => media::empty(&mut machine["cdroms"][change.index]),
+                DriveAction::Insert { .. } | DriveAction::Eject => {
+                    let medium = change.action.medium();
+                    media::change(machine, change.index, medium, &self.spec["machine"]);
+                }
             }
         });
         self.activate(Arc::new(changed));

@@ -73,6 +73,8 @@ pub enum DriveAction {
     },
     /// Empties a CD-ROM drive.
     Eject,
+    /// Empties a CD-ROM drive until the next cold boot. Only an unprotected guest accepts it, so no peer receives it.
+    Withdraw,
 }
 
 impl DriveAction {
@@ -86,7 +88,7 @@ impl DriveAction {
     pub fn medium(&self) -> Option<&PathBuf> {
         match self {
             Self::Insert { path, .. } => Some(path),
-            Self::Resize { .. } | Self::Eject => None,
+            Self::Resize { .. } | Self::Eject | Self::Withdraw => None,
         }
     }
 
@@ -142,7 +144,9 @@ impl DriveChange {
             (Some(Drive::Disk { name, bytes }), DriveAction::Resize { bytes: wanted }) => {
                 check_size(name, *bytes, *wanted).map(|()| wanted != bytes)
             }
-            (Some(Drive::Cdrom { medium, .. }), DriveAction::Eject) => Ok(medium.is_some()),
+            (Some(Drive::Cdrom { medium, .. }), DriveAction::Eject | DriveAction::Withdraw) => {
+                Ok(medium.is_some())
+            }
             (Some(_), DriveAction::Insert { path, .. }) if path.is_absolute() => Ok(true),
             (Some(_), _) => Err("the path of an ISO image must be absolute".to_owned()),
             (None, _) => Err(format!("the guest has no such drive: {}", self.index)),

@@ -156,6 +156,11 @@ pub enum Command {
         /// Open a tray that the guest has locked.
         force: bool,
     },
+    /// Empty a CD-ROM drive of an unprotected guest until the next cold boot, even if the guest has locked the tray.
+    WithdrawMedium {
+        /// The target name of the drive.
+        name: String,
+    },
     /// Terminate the guest as if it had powered off, so that no replica resumes it.
     EndGuest {},
     /// Query the guest's run state. A successful reply means that the guest is healthy.

@@ -121,6 +121,7 @@ impl<P: Ports> Primary<P> {
             Command::Announce {} => self.announce(reply),
             Command::Scrub { bytes_per_s } => self.start_scrub(engine, bytes_per_s, reply),
             Command::ResizeDisk { name, bytes } => self.resize_disk(engine, &name, bytes, reply),
+            Command::WithdrawMedium { name } => self.withdraw_medium(engine, &name, reply),
             Command::ChangeMedium { name, path, force } => {
                 self.change_drive(engine, (&name, DriveAction::for_medium(path), force), reply);
             }
@@ -173,6 +174,14 @@ impl<P: Ports> Primary<P> {
             return reply.error(ErrorCode::WrongRole, why);
         }
         self.change_drive(engine, (name, DriveAction::Resize { bytes }, false), reply);
+    }
+
+    fn withdraw_medium(&mut self, engine: &Engine<P>, name: &str, reply: ReplyHandle) {
+        if self.is_protected() {
+            let why = "the guest has a replica with this medium: use kemari media";
+            return reply.error(ErrorCode::WrongRole, why);
+        }
+        self.change_drive(engine, (name, DriveAction::Withdraw, true), reply);
     }
 
     fn change_drive(

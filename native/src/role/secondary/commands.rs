@@ -63,6 +63,7 @@ impl<P: Ports> Secondary<P> {
             | Command::Scrub { .. }
             | Command::ResizeDisk { .. }
             | Command::ChangeMedium { .. }
+            | Command::WithdrawMedium { .. }
             | Command::EndGuest {}
             | Command::RestartStatistics {} => reply.error(
                 ErrorCode::WrongRole,

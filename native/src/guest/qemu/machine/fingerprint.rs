@@ -138,7 +138,7 @@ pub fn after(
                 .insert(Fingerprint::DISK_SIZES.to_owned(), sizes)
         }
         DriveAction::Insert { digest, .. } => print.values.insert(key, shortened(digest)),
-        DriveAction::Eject => print.values.remove(&key),
+        DriveAction::Eject | DriveAction::Withdraw => print.values.remove(&key),
     };
     let arguments = arguments(machine, resource, accel, &machine.disk_bytes);
     let arguments = arguments.iter().map(|argument| shortened(argument));

@@ -194,7 +194,7 @@ impl Drives for Guest {
         self.disks.drain(true);
         let applied = match change.action {
             DriveAction::Resize { bytes } => self.resize(change.index, bytes),
-            DriveAction::Insert { .. } | DriveAction::Eject => {
+            DriveAction::Insert { .. } | DriveAction::Eject | DriveAction::Withdraw => {
                 let image = self.drives.image.as_ref();
                 change_medium(&mut self.monitor, change.index, image, force).map(|is_done| {
                     if is_done {
