@@ -219,6 +219,7 @@ test('the node attributes and the fencing constraint keep their names', () => {
     candidate: 'kemari-candidate-vm1',
     cause: 'kemari-cause-vm1',
     hazards: 'kemari-hazards-vm1',
+    media: 'kemari-media-vm1',
     dead_guest: 'kemari-dead-vm1',
     disk_check: 'kemari-check-vm1',
     disk_claim: 'kemari-owns-vm1',

@@ -197,6 +197,7 @@ test('only the listed modules spawn processes', async () => {
     'host/xen/xl.ts',
     'pacemaker/tools.ts',
     'selftest/run.ts',
+    'supervisor/boot/next-boot.ts',
     'supervisor/client/start-supervisor.ts',
     'supervisor/syslog.ts',
   ]);

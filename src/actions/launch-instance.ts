@@ -5,9 +5,6 @@ import { replicatedDisks, inspectDiskReplicas, sharedDisks } from '../config/rep
 import { translate } from '../config/engine-spec.js';
 import { locateStores, withStores, type DeviceStore } from '../config/device-store.js';
 import { prepareStore } from '../config/store-file.js';
-import { inspectConfig } from '../config/read-config.js';
-import { checkRequirements } from '../config/requirements.js';
-import { requireVm } from '../domain/read-domain.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { recordInitialParameters, writeParameters } from '../pacemaker/workarounds/parameter-record.js';
 import { valuesOf, withTexts } from '../pacemaker/parameter-texts.js';
@@ -17,7 +14,6 @@ import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
 import { libraryDir, type Environment, type ResourcePaths } from '../common/paths.js';
 import type { StoreName } from '../common/store-summary.js';
 import { writeAll } from '../common/write-all.js';
-import { withoutReplacedMedia } from '../state/changed-media.js';
 import { DurableStore } from '../state/durable-state.js';
 import { createRunDir, type Launch } from '../state/launch.js';
 import { recordDomain } from '../state/pending-changes.js';
@@ -25,6 +21,7 @@ import { recordDefinition } from '../state/running-definition.js';
 import { startSupervisor, supervisorCommand } from '../supervisor/client/start-supervisor.js';
 import { killAll } from '../supervisor/process/kill-all.js';
 import { awaitSupervisor } from '../supervisor/client/await-supervisor.js';
+import { checkStart } from './check-start.js';
 import { notPromotableReason, requireFencing } from './cluster-checks.js';
 import { completeSettingsAtStart } from './complete-settings.js';
 import { contextOf } from './context.js';
@@ -45,9 +42,7 @@ export async function launchInstance(
   const { paths, resource } = contextOf(env);
   const chosen = await chooseParameters(paths, env, cib);
   const values = valuesOf(resource, chosen.texts);
-  const report = await inspectConfig(values.config, { qemu_commandline: values.allow_qemu_commandline });
-  const vm = requireVm(report, values.config);
-  await checkRequirements(await withoutReplacedMedia(vm, paths), values, paths);
+  const { vm, notices } = await checkStart(values, paths, env);
   const notPromotable = cib && notPromotableReason(cib, env);
   if (notPromotable !== undefined) {
     // This code stops the resource on every node. That is harmless here, because no guest can be running.
@@ -63,7 +58,7 @@ export async function launchInstance(
 
   // Concurrent starts write the same files. The supervisor's lock lets only one of them proceed.
   await createLogDir(paths.log_dir);
-  logNotices(paths, values, report.notices);
+  logNotices(paths, values, notices);
   await createConsoleLog(spec.machine.console_log);
   const { uuid: vm_uuid } = vm;
   const { log_level } = values;

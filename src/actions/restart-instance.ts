@@ -8,15 +8,13 @@ import { messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { Environment, ResourcePaths } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
-import { readVm } from '../config/read-config.js';
-import { checkRequirements } from '../config/requirements.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { initialParameters } from '../pacemaker/workarounds/parameter-record.js';
 import { coldBootNames, differingNames, textsOf } from '../pacemaker/parameter-texts.js';
 import { readParameters } from '../pacemaker/parameters.js';
-import { withoutReplacedMedia } from '../state/changed-media.js';
 import { hasEditedDomain } from '../state/pending-changes.js';
 import { spawnBackground } from './background-process.js';
+import { checkStart } from './check-start.js';
 import { contextOf } from './context.js';
 import { isEmpty } from './is-empty.js';
 import { finishStart, start } from './start.js';
@@ -31,9 +29,7 @@ export async function restartBeforeBoot(paths: ResourcePaths, given: Environment
   const changed = differingNames(paths.resource, coldBootNames, initial, textsOf(env));
   if (changed.length === 0 && !(await hasEditedDomain(paths))) return;
   try {
-    const values = readParameters(env);
-    const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
-    await checkRequirements(await withoutReplacedMedia(vm, paths), values, paths);
+    await checkStart(readParameters(env), paths, env);
   } catch (error) {
     writeAll(2, `${messageOf(error)}: the previous values remain in effect\n`);
     return;

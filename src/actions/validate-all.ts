@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { checkDiskAccess } from '../config/disk-access.js';
 import { checkHostSupport } from '../config/host-support.js';
 import { readVerifiedVm } from '../config/read-config.js';
@@ -10,9 +9,9 @@ import { writeExitReason } from '../pacemaker/exit-reason.js';
 import { checkLevel } from '../pacemaker/environment.js';
 import { readParameters } from '../pacemaker/parameters.js';
 import { AgentError } from '../common/error.js';
-import { libraryDir, type Environment } from '../common/paths.js';
-import { join } from 'node:path';
+import type { Environment } from '../common/paths.js';
 import { withoutReplacedMedia } from '../state/changed-media.js';
+import { checkInstallation } from './check-start.js';
 import { contextOf } from './context.js';
 import { addressesOf } from '../config/sync-addresses.js';
 
@@ -40,15 +39,7 @@ async function validate(env: Environment): Promise<number> {
   await checkRequirements(paths ? await withoutReplacedMedia(vm, paths) : vm, values, paths);
   await checkHostSupport(vm, hostProbes());
   await checkDiskAccess(vm.disks);
-  const libraries = libraryDir(env);
-  for (const file of ['kemari-engine', 'libkemari_qemu.so']) {
-    if (!existsSync(join(libraries, file))) {
-      throw new AgentError(
-        'missing-requirement',
-        `${join(libraries, file)} does not exist: reinstall Kemari`,
-      );
-    }
-  }
+  await checkInstallation(env);
   const node = env['OCF_RESKEY_CRM_meta_on_node'];
   if (node !== undefined && node !== '') {
     syncEndpoints(await addressesOf(values), values.sync_port, node);

@@ -275,6 +275,13 @@ export const limits = {
   replica_check_ms: 15_000,
   /** Time from a promotion to the primary's first such check, which would take CPU time from other promotions. */
   primary_check_first_ms: 3_000,
+  /** The pause between two checks of the next boot, and the same while there is a finding. */
+  next_boot_check_ms: 35_000,
+  next_boot_recheck_ms: 8_000,
+  /** A longer check of the next start counts as hung. Together with the pause, it stays below a minute. */
+  next_boot_answer_ms: 20_000,
+  /** The pause between two checks of the CD-ROM images while the guest has no replica. */
+  media_unpaired_check_ms: 5_000,
   /** Interval for trying a passphrase again that has failed, if no file has changed. */
   unlock_retry_ms: 60_000,
   /** How long a passed check of a Ceph user's capabilities holds. Each check adds a line to Ceph's audit log. */

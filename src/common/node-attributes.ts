@@ -34,6 +34,8 @@ export const NODE_ATTRIBUTES = {
   cause: { name: 'kemari-cause-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
   /** The hazards of this host and of its secondary. See `state/hazard-attribute.ts`. */
   hazards: { name: 'kemari-hazards-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
+  /** The CD-ROM drives, and the images that the node lacks. See `state/media-attribute.ts`. */
+  media: { name: 'kemari-media-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
   /** The time and the cause of the last engine or QEMU failure. A probe acknowledges it. */
   last_failure: { name: 'kemari-failure-RESOURCE', write: 'dampened', lifetime: 'node', is_restored: false },
   /** The last exit reason that was too long for Pacemaker. See `pacemaker/exit-reason.ts`. */

@@ -26,6 +26,8 @@ export const reasonCodes = [
   'need-missing',
   'ram-mismatch',
   'hyperv-clock',
+  'bitmap-lost',
+  'peer-unreported',
 ] as const;
 export type ReasonCode = (typeof reasonCodes)[number];
 

@@ -9,12 +9,13 @@ import { installCommand } from '../host/install-hint.js';
 import { mountsOf } from '../host/mounts.js';
 import { installedEmulator, isExecutable } from '../host/qemu.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
+import { bootDrive } from './boot-medium.js';
 import { requireJournalStaysUsable } from './journal-obstacle.js';
 import { replicatedDisks } from './replicated-disks.js';
 import { checkScripts } from './scripts.js';
 import { checkSecrets } from './secrets.js';
 import { STORAGE_DAEMON, qemuOf } from './engine-spec.js';
-import { checkNvram } from './store-file.js';
+import { checkNvram, checkTpmFile } from './store-file.js';
 import { checkSyncKey } from './sync-key.js';
 import { checkSwtpm } from './tpm-file.js';
 import { checkXen } from './xen-support.js';
@@ -30,6 +31,7 @@ export async function hasRunHere({ state }: StatePath): Promise<boolean> {
 }
 
 /**
+ * Checks everything of the VM that a start needs on this host. Changes nothing.
  * @param paths absent if the resource does not exist yet
  * @throws AgentError missing-requirement if this host lacks a file that the VM needs, or the key is not private.
  */
@@ -39,6 +41,7 @@ export async function checkRequirements(vm: Vm, values: ParameterValues, paths?:
   await checkFiles(vm, values, paths);
   await checkSecrets(vm.disks);
   if (vm.tpm) await checkSwtpm();
+  if (vm.tpm) await checkTpmFile(vm.tpm);
   if (values.transport === 'tls') await checkSyncKey(values.key);
 }
 
@@ -48,7 +51,7 @@ export async function checkRequirements(vm: Vm, values: ParameterValues, paths?:
  */
 export async function checkFiles(vm: Vm, values: ParameterValues, paths?: StatePath): Promise<void> {
   if (!vm.xen) await checkEmulator(vm);
-  for (const cdrom of vm.cdroms) await checkMedium(cdrom);
+  await checkBootMedium(vm);
   const readable = { loader: vm.firmware, kernel: vm.kernel, initrd: vm.initrd };
   for (const [name, file] of Object.entries(readable)) {
     if (file === undefined) continue;
@@ -86,7 +89,9 @@ async function checkEmulator(vm: Vm): Promise<void> {
   );
 }
 
-async function checkMedium({ name, medium }: Vm['cdroms'][number]): Promise<void> {
+/** The engine leaves any other drive empty if its image is missing. */
+async function checkBootMedium(vm: Vm): Promise<void> {
+  const { name = '', medium } = bootDrive(vm) ?? {};
   if (medium === undefined) return;
   try {
     if ((await stat(medium)).isDirectory()) throw new Error('it is a directory');
@@ -94,7 +99,7 @@ async function checkMedium({ name, medium }: Vm['cdroms'][number]): Promise<void
   } catch (error) {
     throw new AgentError(
       'missing-requirement',
-      `CD-ROM ${name}: cannot read ${medium} (${systemCodeOf(error) ?? messageOf(error)}): copy it here or remove <source>`,
+      `CD-ROM ${name}: cannot read ${medium} (${systemCodeOf(error) ?? messageOf(error)}): copy it here, or boot from a disk`,
       { cause: error },
     );
   }

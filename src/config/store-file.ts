@@ -5,7 +5,7 @@ import { dirname } from 'node:path';
 import { createDurably, mkdirDurably, removeDurably, syncPath } from '../common/durable-file.js';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
 import type { StoreSummary } from '../common/store-summary.js';
-import type { Nvram } from '../domain/vm.js';
+import type { Nvram, Tpm } from '../domain/vm.js';
 import { isDevice, storeBitmap, type DeviceStore } from './device-store.js';
 import { initialNvram, summarizeNvram } from './nvram-file.js';
 import { isBlank, readImage, type StoreImage } from './store-image.js';
@@ -62,6 +62,19 @@ export async function checkNvram(nvram: Nvram): Promise<void> {
     else if (!(await readImage('nvram', nvram.path))) await initialNvram(nvram);
   } catch (error) {
     throw accessError({ name: 'nvram', path: nvram.path }, error);
+  }
+}
+
+/**
+ * Checks that a start could use this node's TPM state file. A start creates a missing one. Changes nothing.
+ * @throws AgentError missing-requirement
+ */
+export async function checkTpmFile(tpm: Tpm): Promise<void> {
+  try {
+    const image = isDevice(tpm.path) ? undefined : await readImage('tpm', tpm.path);
+    if (image && !isBlank(image)) await isOutdatedImport(tpm, image);
+  } catch (error) {
+    throw accessError({ name: 'tpm', path: tpm.path }, error);
   }
 }
 

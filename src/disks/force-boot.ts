@@ -8,6 +8,7 @@ import { isStoreName } from '../common/store-summary.js';
 import { inspectDiskReplicas } from '../config/replicated-disks.js';
 import { raiseAdminEpoch } from '../pacemaker/admin-epoch.js';
 import type { ClusterView } from '../pacemaker/cluster-view.js';
+import { nodesWithoutAgent } from '../pacemaker/missing-agent.js';
 import { clusterView } from '../pacemaker/dc-query.js';
 import { placeConstraint, removeConstraint } from '../pacemaker/update-constraint.js';
 import { hasInconsistentDisk } from '../state/bitmap-file.js';
@@ -70,6 +71,7 @@ async function collectEvidence(vm: ConfiguredVm): Promise<ForceEvidence> {
   const hasJournal =
     stored?.journal !== undefined ||
     (has_shared && (values.failover_journal_mib > 0 || (await journalAttribute.query(resource)).size > 0));
+  const cluster = await clusterView(resource, me, limits.cluster_tool_ms, [...peer_disks.keys()]);
   return {
     resource,
     me,
@@ -87,7 +89,8 @@ async function collectEvidence(vm: ConfiguredVm): Promise<ForceEvidence> {
     journal_path: hasJournal ? paths.journal : undefined,
     is_flush_strict: values.flush === 'strict',
     allow_unfenced: values.allow_unfenced,
-    cluster: await clusterView(resource, me, limits.cluster_tool_ms, [...peer_disks.keys()]),
+    cluster,
+    without_agent: await nodesWithoutAgent(resource, cluster, [...peer_disks.keys()]),
     earlier: await readForcedBoot(paths),
     now_ms: wallClock(),
   };

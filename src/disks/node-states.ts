@@ -9,6 +9,7 @@ import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { nodesOf } from '../config/sync-addresses.js';
 import { queryAttributes } from '../pacemaker/tools.js';
+import { readVotingNodes, withoutVotingNodes } from '../state/voting-nodes.js';
 import { parseNodeState, type NodeStates } from '../state/attribute.js';
 import { DurableStore } from '../state/durable-state.js';
 import type { ConfiguredVm } from './configured-vm.js';
@@ -17,7 +18,8 @@ import type { ConfiguredVm } from './configured-vm.js';
 export async function peerStates({ paths, node, values }: ConfiguredVm): Promise<NodeStates> {
   const peers = (await nodesOf(values)).filter((name) => name !== node);
   const published = await queryAttributes(attributeName('node_state', paths.resource));
-  return new Map(peers.map((peer) => [peer, parseNodeState(published.get(peer))]));
+  const states = new Map(peers.map((peer) => [peer, parseNodeState(published.get(peer))]));
+  return withoutVotingNodes(states, await readVotingNodes(paths));
 }
 
 /** The nodes that have an inconsistent disk replica. */

@@ -15,6 +15,7 @@ import { withBootAdvice } from './boot-advice.js';
 import { assess, type InstanceReport, type Verdict, type VmEvidence } from './assess.js';
 import { withJournal } from './journal.js';
 import { localResources, readLocalInstance, type LocalInstance } from './local-instance.js';
+import { missingMedia, type MissingMedium } from './missing-media.js';
 import { withNewestNode } from './newest-node.js';
 import { actionInTheWay } from './pending-action.js';
 import { remedyFor } from './remedies.js';
@@ -38,6 +39,8 @@ export interface Protection extends Verdict {
   readonly nodes: readonly NodeSummary[];
   /** Present while the VM may need Pacemaker, and Pacemaker waits for this action of another resource. */
   readonly pending_action?: string;
+  /** Present if a node lacks a CD-ROM image. */
+  readonly missing_media?: readonly MissingMedium[];
 }
 
 export interface ReportedHazard extends Hazard {
@@ -78,11 +81,12 @@ export async function readOverview(
   const pending = () => (actions ??= pendingActions().catch(() => []));
   const read = async (resource: string): Promise<VmOverview> => {
     // The attribute manager has the current values. The CIB receives them seconds later.
-    const [instance, statuses, conditions, hazards] = await Promise.all([
+    const [instance, statuses, conditions, hazards, media] = await Promise.all([
       readLocalInstance(resource, env),
       queryAttributes(attributeName('status', resource)),
       queryConditions(resource),
       queryAttributes(attributeName('hazards', resource)),
+      queryAttributes(attributeName('media', resource)),
     ]);
     const published = [...statuses].map(([node, status]) => ({
       node,
@@ -94,10 +98,18 @@ export async function readOverview(
     const protection = await withJournal(evidence, advised, env, configuration);
     const witness = await readWitness(resource, protection, instance.details, configuration);
     const pending_action = await actionInTheWay(evidence, protection, pending);
+    const current = [...media].filter(([node]) => evidence.instances.some((one) => one.node === node));
+    const missing_media = missingMedia(new Map(current), protection.primary);
+    const reported = evidence.instances.flatMap(({ node }) => hazardsOn(node, resource, hazards.get(node)));
     return {
       resource,
-      protection: { ...protection, ...(witness && { witness }), ...(pending_action && { pending_action }) },
-      host_hazards: evidence.instances.flatMap(({ node }) => hazardsOn(node, resource, hazards.get(node))),
+      protection: {
+        ...protection,
+        ...(witness && { witness }),
+        ...(pending_action && { pending_action }),
+        ...(missing_media.length > 0 && { missing_media }),
+      },
+      host_hazards: await withoutReturnedPeers(resource, reported),
       local: instance,
       is_local: local.includes(resource),
     };
@@ -131,6 +143,14 @@ function hazardsOn(node: string, resource: string, value: string | undefined): R
     cause: cause && { code: cause.code, node: cause.node ?? node },
     delay_ms,
   }));
+}
+
+/** The primary notices only at its next check that a node has reported its state. */
+async function withoutReturnedPeers(resource: string, hazards: ReportedHazard[]): Promise<ReportedHazard[]> {
+  const awaited = ({ cause }: ReportedHazard) => (cause?.code === 'peer-unreported' ? cause.node : undefined);
+  if (!hazards.some(awaited)) return hazards;
+  const states = await queryAttributes(attributeName('node_state', resource));
+  return hazards.filter((hazard) => !states.has(awaited(hazard) ?? ''));
 }
 
 function firstLineOf(error: unknown): string {

@@ -1,10 +1,11 @@
 // Collects the hazards that `kemari status` reports: settings and faults that would cost a guest later.
 import type { Element } from '../common/xml.js';
+import type { ClusterStatus } from '../pacemaker/cluster-status.js';
 import { parseCmap } from '../pacemaker/corosync-links.js';
 import { fencingHazards } from '../pacemaker/fencing-hazards.js';
 import { readFencingSettings } from '../pacemaker/fencing-settings.js';
 import { hazardsOf, type Hazard } from '../pacemaker/hazards.js';
-import { flag } from '../pacemaker/parameter-kinds.js';
+import { flag, resourceNames } from '../pacemaker/parameter-kinds.js';
 import { quorumHazard, quorumVotes } from '../pacemaker/quorum-votes.js';
 import { readResourceSettings } from '../pacemaker/resource-settings.js';
 import { vmResources } from '../pacemaker/resources.js';
@@ -36,12 +37,30 @@ export async function readHazards({ cluster, vms }: Overview): Promise<Hazards> 
         resource,
         [
           ...host_hazards,
+          ...(root ? disabledPredecessors(root, cluster, resource) : []),
           ...(quorum ? [quorum] : []),
           ...(root && vm ? [...fencing, ...hazardsOf(root, vm)] : []),
         ],
       ];
     }),
   );
+}
+
+/** A cold boot waits until the VMs in boot_after are up. Pure. */
+export function disabledPredecessors(
+  cib: Element,
+  { vms }: Pick<ClusterStatus, 'vms'>,
+  resource: string,
+): Hazard[] {
+  const vm = vmResources(cib).find(({ id }) => id === resource);
+  const parsed = resourceNames.parse(vm?.parameters.get('boot_after') ?? '');
+  const names: readonly string[] = 'value' in parsed ? parsed.value : [];
+  return vms
+    .filter(({ id, disabled }) => disabled && names.includes(id))
+    .map(({ id, clone }) => ({
+      reason: `boot_after names ${id}, which is disabled: the guest cannot boot`,
+      next_step: `run pcs resource enable ${clone ?? id}, or remove ${id} from boot_after`,
+    }));
 }
 
 function allowsUnfenced(cib: Element, resource: string): boolean {

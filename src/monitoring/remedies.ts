@@ -37,6 +37,10 @@ const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string) => 
   'hyperv-clock': (node, resource) =>
     `shut the guest down with pcs resource disable ${resource} --wait; upgrade Kemari on ${node}; then run: pcs resource enable ${resource}`,
   'need-missing': (node) => `repair this on ${node}`,
+  'bitmap-lost': (node, resource) =>
+    `while the guest is protected, run on ${node}: pcs resource ban ${resource}-clone ${node} && crm_resource --wait && kemari invalidate ${resource} && pcs resource clear ${resource}-clone ${node}`,
+  'peer-unreported': (node) =>
+    `start ${node}, or read its log if it is online; if it is lost, follow "Remove or replace a node" in docs/changes.md`,
 };
 
 /** Returns undefined without a cause. Pure. */

@@ -2,6 +2,7 @@ import { printable } from '../common/printable.js';
 import type { Hazard } from '../pacemaker/hazards.js';
 import type { WitnessStatus } from '../state/witness-attribute.js';
 import { formatTimestamp } from '../supervisor/model/status-attribute.js';
+import { describeMissingMedium } from './missing-media.js';
 import type { Protection, VmOverview } from './overview.js';
 
 /** For example `vm1: NOT PROTECTED (frozen) since 2026-01-02 03:04:05Z`. */
@@ -24,13 +25,14 @@ export function summarize(
   { resource, protection }: Pick<VmOverview, 'resource' | 'protection'>,
   hazards: readonly Hazard[] = [],
 ): string {
-  const { reason, next_step, nodes, witness, pending_action } = protection;
+  const { reason, next_step, nodes, witness, pending_action, missing_media = [] } = protection;
   const rows: (readonly [string, string | null])[] = [
     ['reason', reason],
     ['Pacemaker', pending_action === undefined ? null : `waits for ${pending_action}`],
     ['next step', next_step],
     ...nodes.map(({ node, role, status }) => [node, role === null ? status : `${role}, ${status}`] as const),
     ...(witness ? witnessRows(witness) : []),
+    ...missing_media.map((one) => ['CD-ROM', describeMissingMedium(one)] as const),
     ...nodes.map(
       ({ node, last_failure }) => ['last failure', last_failure && `${node}, ${last_failure}`] as const,
     ),

@@ -36,6 +36,8 @@ export interface NodeView {
   readonly role: RecordedRole;
   /** The node has left the membership unexpectedly, so Pacemaker fences it. */
   readonly awaits_fencing?: true;
+  /** Pacemaker has not found the resource agent, or its interpreter, in any operation. */
+  readonly lacks_agent?: true;
 }
 
 /** The state of one resource in the DC's copy of the CIB. */
@@ -131,6 +133,7 @@ function viewNode(cib: Element, state: Element, name: string, resource: string):
       (one) => one.attributes.get('name') === 'maintenance' && isYes(one.attributes.get('value')),
     ),
     role: recordedRole(operations.map(readOperation)),
+    ...(lacksAgent(operations.map(readOperation)) && { lacks_agent: true }),
     ...(isIn(state, 'in_ccm') === false &&
       state.attributes.get('expected') === 'member' && { awaits_fencing: true }),
   };
@@ -237,6 +240,7 @@ function readOperation({ attributes }: Element): Operation {
 }
 
 const PENDING = -1;
+const NOT_INSTALLED = 5;
 const NOT_RUNNING = 7;
 const RUNNING_PROMOTED = 8;
 const DEGRADED_PROMOTED = 191;
@@ -261,6 +265,10 @@ function roleAfterStart(operations: readonly Operation[], startCall: number): Re
       : recurring && status === 0 && code === 0 && call > startCall,
   );
   return wasRestarted ? 'unpromoted' : 'promoted';
+}
+
+function lacksAgent(operations: readonly Operation[]): boolean {
+  return operations.length > 0 && operations.every(({ code }) => code === NOT_INSTALLED);
 }
 
 /** Derives the role from the last non-recurring operation. The role is unclear while one is pending, or if the last one failed. */

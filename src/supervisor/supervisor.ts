@@ -6,6 +6,8 @@ import type { EngineEvent, EngineStatus } from '../engine/messages.js';
 import { deleteRecoveredEntries } from '../pacemaker/workarounds/degraded-entries.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { readSpec } from '../state/launch.js';
+import { MediaWatch } from './boot/media-watch.js';
+import { NextBoot } from './boot/next-boot.js';
 import type { SupervisorRequest } from './client/protocol.js';
 import type { StatusReply } from './client/status-reply.js';
 import { checkCibSettings, watchCibFile } from './cluster/cib-settings.js';
@@ -73,6 +75,8 @@ export class Supervisor {
     });
     const recovery = new JournalRecovery(parts, state.bootWatch.gate.claimant);
     const busyFailover = new BusyFailover(parts, state, coordinator, witness, this.#promoter);
+    const nextBoot = new NextBoot(parts, state.bootWatch.voting);
+    const media = new MediaWatch(parts);
     runLoop(parts, {
       tick: () => store.emit('tick'),
       link: async () => {
@@ -92,6 +96,8 @@ export class Supervisor {
       arming: () => witness.armer.step(),
       network: () => state.network.query(),
       settings: () => this.#settings.reconcile(limits.shared_answer_ms),
+      next_boot: () => nextBoot.check(),
+      media: () => media.check(),
       verify: () => attributes.verifyNext(),
       probe_record: () => checkProbeRecord(parts),
       cib_file: () => watchCibFile(parts),

@@ -58,7 +58,7 @@ test('a missing engine is a missing requirement', async () => {
   await rm(join(host.folder, 'lib', 'kemari-engine'));
   const started = await host.run('start');
   expect(started.code).toBe(5);
-  expect(started.reason).toContain('kemari-engine cannot be run (ENOENT)');
+  expect(started.reason).toContain('kemari-engine does not exist: reinstall Kemari');
 });
 
 test('start waits until the score is set, so that Pacemaker promotes the right node', async () => {

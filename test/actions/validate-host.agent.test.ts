@@ -23,7 +23,12 @@ test.each([
   ["unknown CPU model 'Sk", domainText('cpu-unknown'), /[\w-]+<\/model>/, 'Skylake-Server</model>'],
   ["unknown CPU flag 'sse9'", badFlag, 'sse9', 'tsc_adjust'],
   ['no bridge br9', plain.replace('br0', 'br9'), 'br9', 'br0'],
-  ['.iso (ENOENT)', domainText('cdrom-seed'), /<source file='[^']*iso'\/>/, ''],
+  [
+    '.iso (ENOENT)',
+    domainText('cdrom-seed').replace("<boot dev='hd'/>", "<boot dev='cdrom'/>"),
+    "<boot dev='cdrom'/>",
+    "<boot dev='hd'/>",
+  ],
   [
     '[emulator] /usr/libexec/qemu-kvm',
     domainText('emulator-rhel'),

@@ -58,7 +58,6 @@ const drive = (device: string, target: string) =>
 
 test.each<[string, DomainOverrides, string]>([
   ['disk', { devices: drive('disk', "dev='vda' bus='virtio'") }, 'disk vda: /nowhere/image was not found'],
-  ['CD image', { devices: drive('cdrom', "dev='hdc' bus='ide'") }, 'CD-ROM hdc: cannot read /nowhere/image'],
   ['kernel', { kernel: '/nowhere/kernel' }, 'cannot read <kernel> /nowhere/kernel'],
   ['emulator', { emulator: '/nowhere/qemu' }, '<emulator> /nowhere/qemu cannot be run'],
 ])('a missing %s is reported', async (_, domain, message) => {

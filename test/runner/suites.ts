@@ -327,7 +327,7 @@ export const LONG_SUITES: readonly Suite[] = [
       ...agentTests('actions', 'lifecycle', 'xen-orphans', 'stop', 'orphans', 'clock', 'nvram', 'promote'),
       ...agentTests('state', 'durable-state'),
       ...agentTests('ownership', 'two-vms'),
-      ...agentTests('supervisor/boot', 'boot-gate'),
+      ...agentTests('supervisor/boot', 'boot-gate', 'next-boot'),
       ...agentTests('supervisor/health', 'degraded', 'replica-watch'),
       ...agentTests('supervisor/operations', 'switchover'),
       ...agentTests('supervisor/process', 'engine-failure'),

@@ -193,8 +193,8 @@ describe('the schedule', () => {
     const { cluster } = await steady('protected');
     await wait(300_000);
     expect(cluster.calls.filter((call) => call.endsWith(SCORE))).toHaveLength(5);
-    // Ten verifications, ten searches for degraded entries, and four checks of the settings.
-    expect(cluster.calls.length).toBeLessThanOrEqual(24);
+    // Ten verifications, ten searches for degraded entries, four checks of the settings, and nine of the next start.
+    expect(cluster.calls.length).toBeLessThanOrEqual(33);
   });
 
   test('a frozen primary polls quickly for 30 s, and then once a second', async () => {

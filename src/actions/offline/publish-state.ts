@@ -31,6 +31,7 @@ import { isRestoreIncomplete } from '../../state/restore-marker.js';
 import { initialState, type DurableState } from '../../state/durable-state.js';
 import { isNew } from '../../state/durable-transition.js';
 import { isForced, readForcedBoot } from '../../state/forced-boot.js';
+import { readVotingNodes, withoutVotingNodes } from '../../state/voting-nodes.js';
 import { findOrphans } from '../orphans.js';
 import { wasStarted } from '../context.js';
 import { nodeOf } from '../node.js';
@@ -159,7 +160,8 @@ async function isWantedHere(
   const deadline = monotonic() + limits.peer_states_ms;
   for (;;) {
     const values = await queryAttributes(attributeName('node_state', paths.resource));
-    const peer_disks = new Map(peers.map((peer) => [peer, parseNodeState(values.get(peer))]));
+    const states = new Map(peers.map((peer) => [peer, parseNodeState(values.get(peer))]));
+    const peer_disks = withoutVotingNodes(states, await readVotingNodes(paths));
     const runs = [...peer_disks].find(([, disk]) => disk?.role === 'primary');
     if (runs) return isAwaited(me, durable, runs);
     const evidence = { me, engine, durable, peer_disks, state_writable: true, boot_elsewhere, boot };

@@ -67,6 +67,13 @@ export const internalCommands: readonly Command[] = [
     run: async (env) => (await import('../../actions/restart-instance.js')).restartInstance(env),
   },
   {
+    name: 'check-start',
+    summary: 'Print why the running instance of a resource could not start again',
+    kind: 'internal',
+    run: async (env, given) =>
+      (await import('../../actions/check-start.js')).checkStartCommand(given.arguments[0] ?? '', env),
+  },
+  {
     name: 'compare-disks',
     summary: 'Publish the digests of the disks of a stopped resource before its first start',
     kind: 'internal',

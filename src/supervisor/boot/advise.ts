@@ -130,7 +130,7 @@ function adviseOnState({
   if (absent === '') return undefined;
   return {
     reason: `${absent} has not reported its state, and may have ${isNew(durable) ? "the guest's" : 'newer'} data`,
-    next_step: `start ${absent}, or read its log if it is online; if it is lost, run on ${me}: kemari force-boot ${resource}`,
+    next_step: `start ${absent}, or read its log if it is online; if it lacks Kemari, install that and refresh the resource; if it is lost or stays without Kemari, run on ${me}: kemari force-boot ${resource}`,
   };
 }
 

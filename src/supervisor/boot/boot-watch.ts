@@ -6,7 +6,7 @@ import { limits } from '../../common/limits.js';
 import type { Candidate } from '../../config/candidate.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { lacksAddress } from '../../host/local-address.js';
-import { parseNodeState, type NodeStates } from '../../state/attribute.js';
+import type { NodeStates } from '../../state/attribute.js';
 import { recordLineages } from '../../state/disk-lineage.js';
 import type { DurableState } from '../../state/durable-state.js';
 import { hasCandidate } from '../../state/durable-transition.js';
@@ -31,6 +31,7 @@ import {
 import { decideRejoin, hasReplicas, peerInLaterEra, type Rejoin } from './decide-rejoin.js';
 import { LocalCandidate } from './local-candidate.js';
 import { ReplacedWatch } from './replaced-watch.js';
+import { VotingWatch } from './voting-watch.js';
 import type { SupervisorParts } from '../cluster/parts.js';
 
 /**
@@ -39,6 +40,7 @@ import type { SupervisorParts } from '../cluster/parts.js';
  */
 export class BootWatch {
   readonly gate: BootGate;
+  readonly voting: VotingWatch;
   readonly #parts: SupervisorParts;
   readonly #local: LocalCandidate;
   readonly #replaced: ReplacedWatch;
@@ -60,13 +62,14 @@ export class BootWatch {
     const { launch, log, paths, cluster } = parts;
     this.#parts = parts;
     this.gate = new BootGate(parts);
+    this.voting = new VotingWatch(parts);
     this.#local = new LocalCandidate(paths, log);
     this.#replaced = new ReplacedWatch(parts);
     this.#order = new BootOrder(paths, cluster);
     this.#peers = new Map(launch.peers.map((node) => [node, undefined]));
   }
 
-  /** The peers' states at the last `query`. */
+  /** The peers' states at the last `query`, without the voting-only nodes. */
   get peers(): NodeStates {
     return this.#peers;
   }
@@ -92,7 +95,7 @@ export class BootWatch {
     const { launch, stateStore, paths, cluster } = this.#parts;
     const { node: me } = launch;
     const states = await cluster.attribute('node_state', max_age_ms);
-    const peers = new Map(launch.peers.map((node) => [node, parseNodeState(states.get(node))]));
+    const peers = await this.voting.peersIn(states);
     const durable = stateStore.known();
     const hasGuestRun = !isFirstStart({ durable, peer_disks: peers });
     const isCandidate = hasCandidate(durable) && (!hasGuestRun || launch.copies === 'written');
@@ -161,6 +164,8 @@ export class BootWatch {
   async apply(session: EngineSession, engine: EngineStatus, mayBoot: boolean): Promise<void> {
     const { launch, stateStore, log } = this.#parts;
     try {
+      if (engine.peer.connected && engine.peer.node !== null)
+        await this.voting.noteConnected(engine.peer.node);
       if (engine.state === 'empty') await this.#yieldToChoice();
       else if (!hasCandidate(stateStore.known())) this.#local.cancel();
       if (engine.state !== 'empty') this.#replaced.guestRuns();

@@ -30,6 +30,8 @@ export interface ForceEvidence extends FirstStartEvidence {
   /** The path of the failover journal, if this node has one or the parameters allow one. */
   readonly journal_path?: string | undefined;
   readonly cluster: ClusterView;
+  /** The online peers on which Pacemaker never runs the resource agent. */
+  readonly without_agent?: readonly string[];
   /** The record of an earlier forced boot on this node. */
   readonly earlier: ForcedBoot | undefined;
   readonly now_ms: number;
@@ -137,7 +139,8 @@ function peerObstacle(evidence: ForceEvidence): string | undefined {
       return `${peer} ran the guest last, and may have a failover journal with its last writes: run this command on ${peer}`;
     const { membership, role } = cluster.nodes.get(peer) ?? {};
     const isIdle = state !== undefined && membership === 'online' && role === 'unpromoted';
-    if (isIdle || downReason(cluster, peer, allow_unfenced)) continue;
+    const hasNoAgent = state === undefined && evidence.without_agent?.includes(peer) === true;
+    if (isIdle || hasNoAgent || downReason(cluster, peer, allow_unfenced)) continue;
     if (membership === 'online')
       return `the state of ${resource} on ${peer} is not settled: run crm_resource --wait, then try again`;
     const unfenced = whyFencingIsUnreliable(cluster, allow_unfenced);

@@ -426,7 +426,8 @@ export class FencingCoordinator {
       ...snapshot,
       cluster: snapshot.cluster && dateFencings(snapshot.cluster, status),
       me: launch.node,
-      peers: launch.peers,
+      // A voting-only node never has the guest, so a cold boot needs no proof about it.
+      peers: status?.state === 'empty' ? this.#state.bootWatch.voting.others : launch.peers,
       holder: status?.peer.node ?? undefined,
       engine: status && engineEvidence(status, link_down_at === undefined ? 0 : monotonic() - link_down_at),
       durable: {

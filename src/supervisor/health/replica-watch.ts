@@ -84,9 +84,9 @@ export class ReplicaWatch {
     return this.#survey?.runs_guest ? undefined : this.#unmet(false)[0]?.reason;
   }
 
-  /** What the running guest would lack at its next start on this host. */
+  /** What the running guest would lack at its next start on this host. It starts without a missing CD-ROM image. */
   get lack(): UnmetNeed | undefined {
-    const unmet = this.#survey?.runs_guest ? this.#unmet(true) : [];
+    const unmet = this.#survey?.runs_guest ? this.#unmet(true, ({ kind }) => kind !== 'medium') : [];
     return unmet.find(({ is_lost }) => is_lost) ?? unmet[0];
   }
 

@@ -1,6 +1,6 @@
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
-import type { EngineStatus } from '../../engine/messages.js';
+import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { formatHazards, type HostHazard } from '../../state/hazard-attribute.js';
 import type { SupervisorParts } from '../cluster/parts.js';
 import { RamMismatches } from '../health/ram-mismatches.js';
@@ -49,6 +49,17 @@ export class HazardReporter {
     store.update({ hazards: formatHazards(hazards) });
   }
 
+  /** The findings expire when the instance loses the guest or its replica. */
+  #nextBootHazards(): HostHazard[] {
+    const { next_boot, observation } = this.#parts.store.model;
+    const state = observation?.engine?.state;
+    if (!next_boot || !(runsGuest(state) || state === 'in-sync')) return [];
+    // A start needs the disks too. Their own check names the better remedy.
+    const start = (this.#needs.lack ?? this.#needs.problem) ? undefined : next_boot.start;
+    const peers = state === 'protected' ? next_boot.peers : undefined;
+    return [start, next_boot.records, peers].filter((one) => one !== undefined);
+  }
+
   #hazards(peer: string): HostHazard[] {
     const { node } = this.#parts.launch;
     const [{ delay }, { lack }] = [this, this.#needs];
@@ -58,6 +69,7 @@ export class HazardReporter {
       const code = lack.is_lost ? 'image-lost' : 'need-missing';
       hazards.push({ reason: `${node} runs the guest, but ${lack.reason}`, cause: { code } });
     }
+    hazards.push(...this.#nextBootHazards());
     const mismatch = this.mismatches.problem(node);
     if (mismatch) hazards.push(mismatch);
     const { clock_hazard } = this.#parts.store.model;

@@ -24,6 +24,7 @@ export function desiredAttributes(model: Model, score: string | null, now: numbe
   const reports = {
     cause: isActive(model) ? model.cause : model.cause && null,
     hazards: isActive(model) ? model.hazards : model.hazards && null,
+    media: isActive(model) ? model.media : model.media && null,
     protection: isHeld ? undefined : protection,
     ...journalAttributes(model),
     silent_link: witness === undefined ? undefined : silentLink(model),

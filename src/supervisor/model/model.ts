@@ -46,6 +46,8 @@ export interface Model {
   /** It persists after a switchover. Two unhealthy hosts would otherwise pass the guest back and forth. */
   readonly host_warning?: string | null;
   readonly clock_hazard?: Problem | undefined;
+  /** The findings of `boot/next-boot.ts`. */
+  readonly next_boot?: Readonly<Partial<Record<'start' | 'records' | 'peers', Problem | undefined>>>;
   readonly top_score_need?: TopScoreNeed;
   /** The fencing constraint of this engine, while it has the guest's only copy. */
   readonly own_constraint?: FencingConstraint | undefined;
@@ -65,6 +67,7 @@ export interface Model {
   readonly condition?: DatedCondition | null;
   readonly cause?: string | null;
   readonly hazards?: string | null;
+  readonly media?: string;
   readonly last_failure?: string | null;
   readonly replaced?: string | null;
   readonly witness?: string | null;

@@ -101,6 +101,20 @@ export const SCHEDULE = {
     const isAlone = state === 'solo' || state === 'frozen';
     return last.ended_at + (isAlone ? limits.settings_unprotected_poll_ms : limits.settings_poll_ms);
   },
+  /** A new pair and a changed parameter are checked soon. */
+  next_boot: whenQuiet(({ observation, next_boot = {}, protected_at, settings_changed_at }, last) => {
+    const state = observation?.engine?.state;
+    if (state !== 'protected' && state !== 'in-sync' && state !== 'solo') return Infinity;
+    const changed_at = Math.max(protected_at ?? -Infinity, settings_changed_at ?? -Infinity);
+    const isUnsettled = last.began_at < changed_at || Object.values(next_boot).some(Boolean);
+    return last.ended_at + (isUnsettled ? limits.next_boot_recheck_ms : limits.next_boot_check_ms);
+  }),
+  media: whenQuiet(({ observation }, last) => {
+    const { state, drives } = observation?.engine ?? {};
+    if (!drives?.some(({ kind }) => kind === 'cdrom')) return Infinity;
+    const isUnpaired = state === 'empty' || state === 'solo';
+    return last.ended_at + (isUnpaired ? limits.media_unpaired_check_ms : limits.replica_check_ms);
+  }),
   verify: ({ started_at }, last) => after(started_at, last, limits.verify_ms),
   probe_record: whenQuiet(({ probed_at }, last) => after(probed_at, last, limits.probe_record_ms)),
   cib_file: ({ started_at }, last) => after(started_at, last, limits.tick_ms),

@@ -215,6 +215,13 @@ describe('force-boot', () => {
     cluster: fencing.cluster(),
   };
 
+  test('an online node without Kemari needs no fencing', () => {
+    expect(force({ cluster: fencing.cluster(), without_agent: ['n2'] })).toMatchObject({
+      kind: 'allow',
+      absent: ['n2'],
+    });
+  });
+
   test.each<[string, Partial<ForceEvidence>]>([
     ['has a guest or a replica', { local: 'other' }],
     ['add a second node', { peer_disks: peers() }],

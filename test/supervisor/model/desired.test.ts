@@ -90,6 +90,7 @@ test('a stop deletes the attributes of the instance, but leaves the witness repo
     replaced: 'vda',
     cause: 'no-space',
     hazards: '[]',
+    media: '[]',
     witness: '{}',
   } as const;
   const values = desiredAttributes(model('protected', stopping, { links: 'up' }), '10000', 1);

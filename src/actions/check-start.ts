@@ -1,0 +1,105 @@
+// The checks with which every start begins. The supervisor repeats them while the guest runs; see `next-boot.ts`.
+import { createHash } from 'node:crypto';
+import { access, readFile, stat, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { AgentError, messageOf } from '../common/error.js';
+import { libraryDir, pathsOf, type Environment, type ResourcePaths } from '../common/paths.js';
+import { writeAll } from '../common/write-all.js';
+import { qemuOf } from '../config/engine-spec.js';
+import { checkHostSupport } from '../config/host-support.js';
+import { inspectConfig } from '../config/read-config.js';
+import { checkRequirements } from '../config/requirements.js';
+import { addressesOf } from '../config/sync-addresses.js';
+import { syncEndpoints } from '../config/sync-endpoints.js';
+import { requireVm, type DomainReport } from '../domain/read-domain.js';
+import type { Vm } from '../domain/vm.js';
+import { hostProbes } from '../host/probes.js';
+import { exitCode } from '../pacemaker/exit-codes.js';
+import { readParameters, type ParameterValues } from '../pacemaker/parameters.js';
+import { initialParameters, recordedParameters } from '../pacemaker/workarounds/parameter-record.js';
+import { withoutReplacedMedia } from '../state/changed-media.js';
+import { readLaunch } from '../state/launch.js';
+import { readSettingsRecord } from '../state/settings-record.js';
+import { ADDRESS_NAMES } from '../supervisor/settings/apply-settings.js';
+
+/**
+ * Reads the domain XML, and checks that this node has everything that the VM needs. Changes nothing.
+ * @throws AgentError bad-config, bad-parameter, missing-requirement, state-unusable
+ */
+export async function checkStart(
+  values: ParameterValues,
+  paths: ResourcePaths,
+  env: Environment,
+): Promise<{ readonly vm: Vm; readonly notices: DomainReport['notices'] }> {
+  const report = await inspectConfig(values.config, { qemu_commandline: values.allow_qemu_commandline });
+  const vm = requireVm(report, values.config);
+  await checkRequirements(await withoutReplacedMedia(vm, paths), values, paths);
+  await checkInstallation(env);
+  if (vm.console_log !== undefined) await checkConsoleFolder(vm.console_log, paths);
+  return { vm, notices: report.notices };
+}
+
+/** A start creates Kemari's own log directory, but no other. */
+async function checkConsoleFolder(log: string, { log_dir }: ResourcePaths): Promise<void> {
+  const folder = dirname(log);
+  if (folder === log_dir) return;
+  await access(folder).catch((error: unknown) => {
+    throw new AgentError('state-unusable', `the console log ${log} cannot be created: create ${folder}`, {
+      cause: error,
+    });
+  });
+}
+
+/** @throws AgentError missing-requirement */
+export async function checkInstallation(env: Environment): Promise<void> {
+  for (const name of ['kemari-engine', 'libkemari_qemu.so']) {
+    const file = join(libraryDir(env), name);
+    await access(file).catch((error: unknown) => {
+      throw new AgentError('missing-requirement', `${file} does not exist: reinstall Kemari`, {
+        cause: error,
+      });
+    });
+  }
+}
+
+/** `kemari check-start`: prints why the running instance could not start again with the configured parameters, if so. */
+export async function checkStartCommand(resource: string, env: Environment): Promise<number> {
+  const paths = pathsOf(resource, env);
+  const recorded = recordedParameters(paths.run_dir);
+  const parameters = Object.keys(recorded).length > 0 ? recorded : initialParameters(paths.run_dir);
+  // An instance of release 0.1.0 has no record before its first monitor.
+  if (!parameters) return exitCode.ok;
+  try {
+    const values = readParameters(parameters);
+    const { vm } = await checkStart(values, paths, env);
+    await checkAgainstInstance(vm, values, paths);
+    await checkHostOnce(vm, paths);
+  } catch (error) {
+    // A cluster or a resolver that does not answer says nothing about the next start.
+    if (!(error instanceof AgentError && error.code === 'unavailable')) writeAll(1, messageOf(error));
+  }
+  return exitCode.ok;
+}
+
+/** A start compares the UUID with state.json, and looks up the addresses. The instance has already tried those. */
+async function checkAgainstInstance(vm: Vm, values: ParameterValues, paths: ResourcePaths): Promise<void> {
+  const { node, vm_uuid } = await readLaunch(paths.launch);
+  if (vm.uuid !== vm_uuid)
+    throw new AgentError('bad-config', `${values.config} has another <uuid>: restore the UUID ${vm_uuid}`);
+  const { rejected = {} } = (await readSettingsRecord(paths.run_dir)) ?? {};
+  if (ADDRESS_NAMES.some((name) => name in rejected))
+    syncEndpoints(await addressesOf(values), values.sync_port, node);
+}
+
+/** A start leaves these checks to QEMU. They run QEMU too, so a pass holds until the domain or QEMU changes. */
+async function checkHostOnce(vm: Vm, { run_dir }: ResourcePaths): Promise<void> {
+  const record = join(run_dir, 'host-checked');
+  const qemu_changed_ms = vm.xen ? 0 : (await stat(qemuOf(vm))).ctimeMs;
+  const inputs = createHash('sha256')
+    .update(JSON.stringify([vm, qemu_changed_ms]))
+    .digest('hex');
+  if ((await readFile(record, 'utf8').catch(() => '')) === inputs) return;
+  await checkHostSupport(vm, hostProbes());
+  // The run directory may be full, which has its own hazard. The next check then runs QEMU again.
+  await writeFile(record, inputs, { mode: 0o600 }).catch(() => undefined);
+}
