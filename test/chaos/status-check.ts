@@ -52,12 +52,19 @@ interface Status {
   readonly protection: {
     readonly primary: string | null;
     readonly reason: string | null;
+    readonly next_step: string | null;
     readonly witness?: { readonly reason: string | null };
   };
-  readonly hazards: readonly { readonly reason: string }[];
+  readonly hazards: readonly { readonly reason: string; readonly next_step: string }[];
 }
 
-type Answer = { readonly primary: string } | { readonly refusal: string };
+export interface Refusal {
+  readonly refusal: string;
+  /** The next steps that the status prints. */
+  readonly remedies: readonly string[];
+}
+
+type Answer = { readonly primary: string } | Refusal;
 
 async function askNode({ lab, resource }: ProtectedGuest, node: string): Promise<Answer> {
   const command = ['kemari', 'status', '--check', '--json', resource];
@@ -65,7 +72,10 @@ async function askNode({ lab, resource }: ProtectedGuest, node: string): Promise
   if (stdout === '') throw new Error(`kemari status on ${node} printed nothing: ${stderr}`);
   const { protection, hazards } = JSON.parse(stdout) as Status;
   if (exit_code !== 0)
-    return { refusal: protection.reason ?? hazards[0]?.reason ?? protection.witness?.reason ?? stdout };
+    return {
+      refusal: protection.reason ?? hazards[0]?.reason ?? protection.witness?.reason ?? stdout,
+      remedies: [...hazards, protection].flatMap(({ next_step }) => next_step ?? []),
+    };
   if (protection.primary === null) throw new Error(`the check passes on ${node}, but names no primary`);
   return { primary: protection.primary };
 }
@@ -73,7 +83,7 @@ async function askNode({ lab, resource }: ProtectedGuest, node: string): Promise
 /** An operator can ask either node, so one passing check is a promise. */
 export async function ask(guest: ProtectedGuest): Promise<Answer> {
   const answers = await Promise.all(guest.lab.nodes.map((node) => askNode(guest, node)));
-  return answers.find((answer) => 'primary' in answer) ?? answers[0] ?? { refusal: 'no node' };
+  return answers.find((answer) => 'primary' in answer) ?? answers[0] ?? { refusal: 'no node', remedies: [] };
 }
 
 /** Returns the primary that the passing check names. */

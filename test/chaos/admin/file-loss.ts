@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { waitFor } from '../../lab/wait-for.js';
 import type { Side } from '../fault.js';
 import { IMAGE } from '../guest.js';
-import { ask } from '../status-check.js';
+import { ask, type Refusal } from '../status-check.js';
 import { WAIT, cloneOf, pcs, run, settle, type Action, type AdminContext } from './action.js';
 import { stateDirectoryOf, usedFiles } from './used-files.js';
 
@@ -15,14 +15,14 @@ const POLL_MS = 3000;
 /** Stands for the administrator's backup, or for the copy on the other node. */
 const BACKUP = '/srv/lost-file';
 
-/** Returns the reason as soon as the check fails on every node, or undefined if it still passes after `HAZARD_MS`. */
-async function awaitRefusal({ guest }: AdminContext): Promise<string | undefined> {
+/** Returns as soon as the check fails on every node. Returns undefined if it still passes after `HAZARD_MS`. */
+async function awaitRefusal({ guest }: AdminContext): Promise<Refusal | undefined> {
   const deadline_ms = Date.now() + HAZARD_MS;
   for (;;) {
     await sleep(POLL_MS);
     const is_last = Date.now() >= deadline_ms;
     const answer = await ask(guest);
-    if ('refusal' in answer) return answer.refusal;
+    if ('refusal' in answer) return answer;
     if (is_last) return undefined;
   }
 }
@@ -58,12 +58,17 @@ async function createBlankImage(context: AdminContext): Promise<void> {
 const putBack = (context: AdminContext, path: string): Promise<string> =>
   run(context, 'cp', '-a', '--no-clobber', BACKUP, path);
 
-async function repair(context: AdminContext, path: string): Promise<void> {
-  if (path === IMAGE) await withoutInstance(context, () => createBlankImage(context));
-  else if (isData(path) || isState(context, path)) await withoutInstance(context, () => Promise.resolve());
-  else await putBack(context, path);
+/** Runs the printed command, if a remedy has one. Otherwise follows the manual. */
+async function repair(context: AdminContext, path: string, { remedies }: Refusal): Promise<void> {
+  const { guest, shell } = context;
+  const [, node, line] = remedies.map((remedy) => /run on (\w+): (.*)$/.exec(remedy)).find(Boolean) ?? [];
+  if (!isData(path) && !isState(context, path)) await putBack(context, path);
+  else if (node !== undefined && line !== undefined)
+    await run({ ...context, shell: node }, 'bash', '-ec', line);
+  else await withoutInstance(context, async () => path === IMAGE && createBlankImage(context));
   await settle(context);
-  await pcs(context, `resource cleanup ${context.guest.resource}`);
+  if ((await guest.lab.status(shell)).failures.length > 0)
+    await pcs(context, `resource cleanup ${guest.resource}`);
 }
 
 /**
@@ -84,8 +89,8 @@ export function fileLoss(side: Side, seed: number, turn: number): Action {
       if (has_backup) await run(context, 'cp', '-a', '--remove-destination', path, BACKUP);
       await run(context, 'rm', path);
       const refusal = await awaitRefusal(context);
-      context.recordCheck(refusal ?? null);
-      if (refusal !== undefined) await repair(context, path);
+      context.recordCheck(refusal?.refusal ?? null);
+      if (refusal !== undefined) await repair(context, path, refusal);
       else if (has_backup) context.afterRestart(() => putBack(context, path));
     },
   };
