@@ -10,15 +10,21 @@ import { readVotingNodes, withoutVotingNodes, writeVotingNodes } from '../../sta
 import type { SupervisorParts } from '../cluster/parts.js';
 
 /**
- * Whether the published states prove that a silent node lacks the guest's newest disks. Either this node and another
- * one have the guest and its replica, or the VM is new on at least two nodes. Pure.
+ * Whether the known states prove that a silent node lacks the guest's newest disks. Either the VM is new on at least two
+ * nodes, or this node and another one are the last pair. Only a complete replica records its primary as the owner, and
+ * a primary that loses such a replica starts a new generation. Pure.
  */
-export function excludesSilentNodes(own: NodeState | undefined, peers: NodeStates): boolean {
-  const known = [...peers.values()].filter((one) => one !== undefined);
-  if (!own || known.some(({ generation }) => generation > own.generation)) return false;
-  if (own.generation === 0) return known.length > 0;
-  const roles = [own, ...known].filter((one) => one.generation === own.generation).map(({ role }) => role);
-  return own.role !== 'secondary' && roles.includes('primary') && roles.includes('replica');
+export function excludesSilentNodes(
+  me: string,
+  { generation, owner }: Pick<NodeState, 'generation' | 'owner'>,
+  peers: NodeStates,
+): boolean {
+  const known = [...peers].flatMap(([node, state]) => (state ? [{ node, ...state }] : []));
+  if (known.some((one) => one.generation > generation)) return false;
+  if (generation === 0) return known.length > 0;
+  return known.some(
+    (one) => one.generation === generation && one.owner === owner && (owner === me || owner === one.node),
+  );
 }
 
 /** Owns voting-nodes.json. A node without Kemari never publishes a state, so a cold boot would wait for it forever. */
@@ -48,9 +54,7 @@ export class VotingWatch {
     const peers = new Map(launch.peers.map((node) => [node, parseNodeState(published.get(node))]));
     if (peers.size < 2) return peers;
     const unexplained = this.others.filter((node) => !published.has(node));
-    const own = parseNodeState(published.get(launch.node));
-    // This node's attribute may predate the start of the instance.
-    const isProven = own?.generation === stateStore.known().generation && excludesSilentNodes(own, peers);
+    const isProven = excludesSilentNodes(launch.node, stateStore.known(), peers);
     const found = isProven ? await this.#findWithoutAgent(unexplained) : [];
     await this.#update((nodes) => [...new Set([...nodes, ...found])].filter((node) => !published.has(node)));
     return withoutVotingNodes(peers, this.#nodes ?? []);

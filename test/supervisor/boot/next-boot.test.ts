@@ -22,10 +22,14 @@ test.for([
   ['a new VM on two nodes', '0:-:unknown:secondary', ['0:-:blank:stopped', ''], true],
   ['a new VM on one node', '0:-:blank:secondary', ['', ''], false],
   ['a new node of an old VM', '0:-:blank:secondary', ['4:n2:protected:secondary', ''], false],
-  ['a primary whose replica is elsewhere', '4:n1:protected:primary', ['4:n1:outdated:secondary', ''], false],
-  ['a cold start', '4:n1:protected:secondary', ['4:n1:protected:secondary', ''], false],
+  ['a primary whose replica is elsewhere', '4:n1:protected:primary', ['3:n1:outdated:secondary', ''], false],
+  ['the last pair after a restart', '4:n1:protected:secondary', ['4:n1:protected:secondary', ''], true],
+  ['two owners of one generation', '4:n1:protected:secondary', ['4:n2:outdated:secondary', ''], false],
+  ['two replicas of the silent node', '4:n3:protected:secondary', ['4:n3:outdated:secondary', ''], false],
 ] as const)('whether %s excludes a silent node', ([, own, others, expected]) => {
-  expect(excludesSilentNodes(parseNodeState(own), peers(...others))).toBe(expected);
+  const state = parseNodeState(own);
+  expect.assert(state);
+  expect(excludesSilentNodes('n1', state, peers(...others))).toBe(expected);
 });
 
 test('a voting-only node counts again if it publishes a state, or if it is the only peer', () => {
