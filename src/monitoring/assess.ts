@@ -127,7 +127,10 @@ function missingSecondary(
 ): Obstacle | undefined {
   if (typeof cluster === 'string') return undefined;
   if (instances.some(({ node, status }) => node !== primary && status !== 'lost')) return undefined;
-  const others = cluster.nodes.filter(({ name }) => name !== primary);
+  const all = cluster.nodes.filter(({ name }) => name !== primary);
+  // A banned node may only vote, so its ban is the obstacle only if every other node is banned.
+  const allowed = all.filter(({ name }) => !banOn(cluster, resource, name, 'secondary'));
+  const others = allowed.length > 0 ? allowed : all;
   const available = others.filter((node) => !unavailability(node));
   const away = available.length === 0 ? others.map(unavailability).find(Boolean) : undefined;
   return (

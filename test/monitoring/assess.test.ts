@@ -61,6 +61,15 @@ test.each([ban('kemari-claim-vm1', 'n2'), ban('avoid-n2', 'n2', -50), ban('spare
   },
 );
 
+test('status does not advise lifting the ban of a voting-only node while the secondary is offline', () => {
+  const status = cluster({
+    n2: 'online="false"/><node name="n3" online="true"',
+    instances: ['n1'],
+    rest: ban('voter', 'n3'),
+  });
+  expect(protection(status, [['solo']]).reason).toBe('n2 is offline');
+});
+
 test('status never advises removing the fencing constraint, which crm_mon lists by the id of its rule', () => {
   const rest = ban('kemari-claim-vm1-2-0d6c2a54-88c3-4a5e-9e5a-3d1f0c2b7a11', 'n2');
   expect(protection(cluster({ rest }), PROTECTED).state).toBe('protected');
