@@ -370,6 +370,7 @@ export const LONG_SUITES: readonly Suite[] = [
     name: 'admin',
     description: 'Administration under a running guest: parameters, constraints, node changes, recovery',
     packages: [...CLUSTER, ...QUORUM_DEVICE, 'nftables', 'qemu-utils'],
+    images: ['guest-pc'],
     vitest: [scenarios('admin')],
   },
   {
