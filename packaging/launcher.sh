@@ -6,6 +6,6 @@ set -euo pipefail
 node=${1:?usage: launcher.sh NODE}
 cat <<SCRIPT
 #!/bin/sh
-self=\$(readlink -f "\$0")
+self=\$(command -p readlink -f "\$0")
 exec '${node//\'/\'\\\'\'}' "\${self%/*}/kemari.cjs" "\$@"
 SCRIPT

@@ -1,4 +1,5 @@
 import { reportErrors } from './cli/report-errors.js';
+import { searchPath } from './common/search-path.js';
 import { raiseExecutorShare } from './pacemaker/workarounds/cpu-share.js';
 import { overlongReason } from './pacemaker/exit-reason.js';
 import type { Program } from './program.js';
@@ -39,6 +40,7 @@ async function run(argv: readonly string[]): Promise<number> {
 }
 
 async function main(argv: readonly string[]): Promise<number> {
+  process.env['PATH'] = searchPath(process.env);
   raiseExecutorShare(process.env);
   const code = await run(argv);
   const reason = overlongReason();

@@ -14,11 +14,7 @@ export async function cleanUpNetwork({ run_dir }: Pick<ResourcePaths, 'run_dir'>
   // A line without its line break is incomplete.
   const commands = lines.slice(0, -1).map((line) => line.split(' '));
   if (commands.length === 0) return;
-  const options = {
-    reject: false,
-    timeout: COMMAND_TIMEOUT_MS,
-    env: { PATH: `${process.env['PATH'] ?? '/usr/bin'}:/usr/sbin:/sbin` },
-  };
+  const options = { reject: false, timeout: COMMAND_TIMEOUT_MS };
   await Promise.allSettled(
     commands.map(async ([program = '', ...args]) => await execa(program, args, options)),
   );

@@ -106,7 +106,8 @@ test('--node installs a launcher that needs no PATH to Node.js, whatever its nam
   await execa('bash', [install, '--destdir', destdir, '--node', node]);
   const agent = join(destdir, '../vm');
   await symlink(join(destdir, 'usr/lib/kemari/kemari'), agent);
-  expect((await execa(agent, ['a b', 'c'], { extendEnv: false, env: {} })).stdout).toBe('a b|c');
+  for (const env of [{}, { PATH: '/nowhere' }])
+    expect((await execa(agent, ['a b', 'c'], { extendEnv: false, env })).stdout).toBe('a b|c');
 });
 
 test('the license notices are installed, those of Node.js only with the single executable', async () => {

@@ -21,7 +21,7 @@ async function xl(...args: string[]): Promise<string> {
   const child = execa('xl', args, {
     reject: false,
     stdin: 'ignore',
-    env: { PATH: `${process.env['PATH'] ?? '/usr/bin'}:/usr/sbin:/sbin`, LC_ALL: 'C' },
+    env: { LC_ALL: 'C' },
     timeout: limits.xl_ms + limits.exit_ms,
     killSignal: 'SIGKILL',
     maxBuffer: limits.host_probe_bytes,

@@ -59,7 +59,7 @@ export async function resourceStatus(lab: Lab, node: string, resource: string): 
   const command = [
     'sh',
     '-c',
-    'k=$(command -v kemari) && PATH=/usr/bin:/bin exec "$k" "$@"',
+    'k=$(command -v kemari) && KEMARI_SYSTEM_PATH= PATH=/usr/bin:/bin exec "$k" "$@"',
     'sh',
     'status',
     '--json',
