@@ -1,6 +1,6 @@
 // Reads the output of iptables-save(8). Pure.
 import { shellWord } from '../../common/shell-word.js';
-import { matchIf, namesInterface, type ForwardChain, type Match, type Rule } from './rules.js';
+import { matchIf, matchState, namesInterface, type ForwardChain, type Match, type Rule } from './rules.js';
 
 /** @param program the command that changes these rules, such as `ip6tables` */
 export function readIptables(saved: string, program: string, bridge: string): ForwardChain[] {
@@ -54,7 +54,7 @@ function readTest(option: string, value: string, isNegated: boolean, bridge: str
       return matchIf(true, isNegated);
     case '--state':
     case '--ctstate':
-      return matchIf(value.split(',').includes('NEW'), isNegated);
+      return matchState(value.toLowerCase().split(','), isNegated);
     case '-p':
       // A guest that only answers ping serves no client.
       return value.endsWith('icmp') ? matchIf(false, isNegated) : 'maybe';

@@ -1,7 +1,7 @@
 // Reads the output of `nft --json list ruleset`; see libnftables-json(5). Pure.
 import * as v from 'valibot';
 import { shellWord } from '../../common/shell-word.js';
-import { matchIf, namesInterface, type ForwardChain, type Match, type Rule } from './rules.js';
+import { matchIf, matchState, namesInterface, type ForwardChain, type Match, type Rule } from './rules.js';
 
 const place = { family: v.string(), table: v.string() };
 /** nft prints null for a test of iptables that it cannot translate. */
@@ -83,7 +83,7 @@ function readTest(test: unknown, bridge: string, keys: readonly string[]): Match
   const values = typeof right === 'object' && 'set' in right ? right.set : [right].flat();
   // The ruleset is listed without the elements of named sets.
   if (values.some((value) => value.startsWith('@'))) return 'maybe';
-  if (left.ct?.key === 'state') return matchIf(values.includes('new'), op === '!=');
+  if (left.ct?.key === 'state') return matchState(values, op === '!=');
   if (!keys.includes(left.meta?.key ?? '')) return 'maybe';
   return matchIf(
     values.some((value) => namesInterface(value, bridge, '*')),

@@ -27,6 +27,12 @@ export function matchIf(condition: boolean, isNegated = false): Match {
   return condition === isNegated ? 'no' : 'yes';
 }
 
+/** The first packet has the state `new`, unless a rule in another table exempts it from connection tracking. */
+export function matchState(states: readonly string[], isNegated: boolean): Match {
+  if (states.includes('new')) return matchIf(true, isNegated);
+  return states.includes('untracked') ? 'maybe' : matchIf(false, isNegated);
+}
+
 /** `wildcard` ends a prefix. */
 export function namesInterface(pattern: string, name: string, wildcard: '+' | '*'): boolean {
   return pattern.endsWith(wildcard) ? name.startsWith(pattern.slice(0, -1)) : pattern === name;
