@@ -142,8 +142,12 @@ export async function queryVersion(emulator: string): Promise<string> {
 }
 
 /** @throws AgentError missing-requirement if the emulator does not answer. */
-export async function queryCpus(emulator: string, wantsKvm: boolean): Promise<HostCpus> {
-  const accelerator = wantsKvm ? await usableAccelerator() : 'tcg';
+export async function queryCpus(
+  emulator: string,
+  wantsKvm: boolean,
+  best = usableAccelerator,
+): Promise<HostCpus> {
+  const accelerator = wantsKvm ? await best() : 'tcg';
   const [definitions] = await query(
     emulator,
     accelerator,
@@ -155,19 +159,23 @@ export async function queryCpus(emulator: string, wantsKvm: boolean): Promise<Ho
     .filter((model) => model['migration-safe'] === true && model['alias-of'] === undefined)
     .filter((model) => model['unavailable-features']?.length === 0)
     .map(({ name }) => name);
-  const expansions = await query(
-    emulator,
-    accelerator,
-    [...names, 'max'].map((name) => ({
-      execute: 'query-cpu-model-expansion',
-      arguments: { type: 'static', model: { name } },
-    })),
-    v.array(expansion),
-  );
+  const expand = (under: Accelerator, models: readonly string[]) =>
+    query(
+      emulator,
+      under,
+      models.map((name) => ({
+        execute: 'query-cpu-model-expansion',
+        arguments: { type: 'static', model: { name } },
+      })),
+      v.array(expansion),
+    );
+  const expansions = await expand(accelerator, [...names, 'max']);
+  // Under KVM, QEMU gives every model the host's vendor. A build without TCG cannot tell the models' own vendors.
+  const emulated = accelerator === 'kvm' ? await expand('tcg', names).catch(() => []) : [];
   const modelAt = (name: string, index: number): CpuModel => {
     const props = expansions[index]?.model.props ?? {};
     const features = new Set(Object.keys(props).filter((key) => props[key] === true));
-    return { name, vendor: String(props['vendor']), features };
+    return { name, vendor: String((emulated[index]?.model.props ?? props)['vendor']), features };
   };
   return { accelerator, maximum: modelAt('max', names.length), runnable: names.map(modelAt) };
 }

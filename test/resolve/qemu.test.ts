@@ -1,7 +1,10 @@
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { execa } from 'execa';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { hostProbes, type HostProbes } from '../../src/host/probes.js';
-import { DEFAULT_EMULATOR } from '../../src/host/qemu.js';
+import { DEFAULT_EMULATOR, queryCpus } from '../../src/host/qemu.js';
 import { inLatestVersion } from '../domain/domains.js';
 import { atImport, atStart, domainText, lineOf, textOf } from './fixture.js';
 
@@ -78,6 +81,18 @@ test("under KVM, host-model keeps the host's vendor, its mitigations and the exp
     "<cpu mode='host-model'><feature policy='disable' name='ssbd'/></cpu>",
   );
   expect((await atStart(text, { ...host, cpus })).vm?.cpu).toBe('Best,svm=off,vmx=off,ssbd=off,ibpb=on');
+});
+
+test("a model keeps its own vendor, although KVM gives it the host's", async () => {
+  const folder = await mkdtemp(join(tmpdir(), 'kemari-vendor-'));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  const emulator = join(folder, 'qemu');
+  const underKvm = `${DEFAULT_EMULATOR} \${*/accel=kvm/accel=tcg} >$0.out; sed s/GenuineIntel/AuthenticAMD/g $0.out`;
+  const script = `#!/bin/bash\ncase $* in *accel=kvm*) ${underKvm};; *) exec ${DEFAULT_EMULATOR} "$@";; esac\n`;
+  await writeFile(emulator, script, { mode: 0o755 });
+  const { maximum, runnable } = await queryCpus(emulator, true, () => Promise.resolve('kvm'));
+  expect(maximum.vendor).toBe('AuthenticAMD');
+  expect(runnable.find(({ name }) => name === 'Conroe-v1')?.vendor).toBe('GenuineIntel');
 });
 
 test.each(['/nowhere/qemu', '/bin/true', '/bin/false'])(
