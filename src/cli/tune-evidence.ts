@@ -125,11 +125,18 @@ async function search(
   vm: VmSettings,
 ): Promise<WitnessSearch> {
   try {
-    const key = await readWitnessKey(witnessKeyPath(readParameters(vm.environment).key));
+    const values = readParameters(vm.environment);
+    const key = await readWitnessKey(witnessKeyPath(values.key));
     const entries = voters.map(({ name }) => ({ address: name, port: undefined }));
     const { hosts } = await findWitnessHosts(entries, voters);
     const answers = await Promise.all(hosts.map((host) => client.ping(host, key)));
-    return { answering: hosts.filter((_, index) => answers[index]).map(({ name }) => name) };
+    const named = (await findWitnessHosts(values.witness, voters)).hosts.map(({ name }) => name);
+    // A device whose name does not resolve now is missing from both lists.
+    const device = hosts.find(({ name }) => voters.some((one) => one.name === name && !one.is_node));
+    return {
+      answering: hosts.filter((_, index) => answers[index]).map(({ name }) => name),
+      lacks_device: device !== undefined && !named.includes(device.name),
+    };
   } catch (error) {
     return { key_error: messageOf(error), answering: [] };
   }

@@ -42,6 +42,8 @@ export interface WitnessSearch {
   /** Why the key is unusable. No host was asked then. */
   readonly key_error?: string;
   readonly answering: readonly string[];
+  /** The parameter `witness` does not name the quorum device, as after a change of its address. */
+  readonly lacks_device?: boolean;
 }
 
 export interface TuneEvidence extends GapEvidence {

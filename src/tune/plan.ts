@@ -107,10 +107,10 @@ function planVm(
   wants_journal: boolean,
 ): VmPlan {
   const is_supported = !topologyObstacle(evidence.cmap, evidence.settings.nodes.length);
-  const keeps_witness = vm.has_witness && is_supported && !hasWrongIssuer(evidence, vm);
-  const found = keeps_witness
-    ? undefined
-    : chooseWitness(evidence, evidence.searches.get(vm.id) ?? { answering: [] });
+  const search = evidence.searches.get(vm.id) ?? { answering: [] };
+  const keeps_witness =
+    vm.has_witness && is_supported && !hasWrongIssuer(evidence, vm) && !search.lacks_device;
+  const found = keeps_witness ? undefined : chooseWitness(evidence, search);
   const choice =
     found && 'hosts' in found ? (reloadObstacle(settings) ?? promoteObstacle(vm, 'witness') ?? found) : found;
   const hosts = choice && 'hosts' in choice ? choice.hosts : undefined;

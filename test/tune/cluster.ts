@@ -13,6 +13,7 @@ export interface Cluster extends Partial<Pick<TuneEvidence, 'votes' | 'uses_sbd'
   /** The hosts whose witness answers. Default: all. */
   readonly answering?: readonly string[];
   readonly key_error?: string;
+  readonly lacks_device?: boolean;
   readonly cmap?: Pairs;
   readonly properties?: Pairs;
   readonly vms?: number;
@@ -80,7 +81,9 @@ export function evidenceOf(cluster: Cluster = {}): TuneEvidence {
     properties: new Map(Object.entries(properties)),
     cmap: new Map(Object.entries(cmap)),
     votes: cluster.votes ?? { total, needed: Math.floor(total / 2) + 1, has_tie_breaker: false, members },
-    searches: new Map(settings.vms.map(({ id }) => [id, search])),
+    searches: new Map(
+      settings.vms.map(({ id }) => [id, { ...search, lacks_device: cluster.lacks_device ?? false }]),
+    ),
     vms: settings.vms.map(({ id, resource }) => ({
       ...{ id, has_witness: false, issuer: undefined, unarmed_reason: undefined, disk_wait: undefined },
       waits: fencingWaitsOf(cib, resource),

@@ -184,6 +184,18 @@ const armedWith = (issuer: string): Cluster => ({ ...TUNED, vm: { has_witness: t
 
 test.for<[string, Cluster, string[], string[]]>([
   ['nothing on a safe cluster', armedWith('third'), [], []],
+  [
+    "a quorum device's new address",
+    { ...TUNED, lacks_device: true, vm: { has_witness: true, unarmed_reason: 'old is not a known host' } },
+    [],
+    ['witness'],
+  ],
+  [
+    'a new quorum device that runs no witness',
+    { ...TUNED, lacks_device: true, answering: [], vm: { has_witness: true } },
+    [],
+    ['requires', 'witness'],
+  ],
   ['nothing on an untuned cluster', { qdevice: false, clone: { 'migration-threshold': '3' } }, [], ['token']],
   ['a failure limit', { ...TUNED, clone: { 'migration-threshold': '3' } }, ['weak'], ['migration-threshold']],
   [
