@@ -30,10 +30,10 @@ export function downReason(
   return allowUnfenced && !fencing && managed && !view.maintenance ? 'fenced' : undefined;
 }
 
-/** The operator's remedy when fencing does not complete. */
+/** The operator's remedy when fencing does not complete. Pacemaker stops trying after `stonith-max-attempts`. */
 export function manualConfirmation(nodes: readonly string[]): string {
-  const commands = nodes.map((node) => `stonith_admin --confirm ${node}`);
-  return `fence it, or only if it is off, run: ${commands.join(' or ')}`;
+  const forEach = (command: string) => nodes.map((node) => `${command} ${node}`).join(' or ');
+  return `run ${forEach('pcs stonith fence')}, or only if it is off, run: ${forEach('stonith_admin --confirm')}`;
 }
 
 /** Returns why fencing is unreliable, unless `allow_unfenced` accepts that. Pure. */

@@ -68,7 +68,7 @@ const outdated = { ...persistentState(GENERATION, PEER, 'outdated'), outdated_th
 const survivors = [4194301, 4194302, 4194303].map((pid) => ({ pid, start_time: 1 }));
 
 test.each<[cause: string, remedy: string, reason: string]>([
-  ['is not fenced or demoted', `is off, run: stonith_admin --confirm ${PEER}`, hot({})],
+  ['is not fenced or demoted', `run pcs stonith fence ${PEER}`, hot({})],
   ['may still run', 'start that node or fix fencing', hot(cib({ fencing: false }))],
   ['is offline', 'start that node or fix fencing', cold(cib({ non_power_agent: 'fence_scsi' }))],
   ['no complete replica', 'wait for the initial sync', hot({ engine: undefined })],
