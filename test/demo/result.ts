@@ -59,7 +59,7 @@ export function summarize(reporter: Reporter, result: DemoResult, survivor: stri
       `checkpoint pause, p50 / p99  ${shown(result.pause_p50_ms)} / ${shown(result.pause_p99_ms)} ms`,
       `protected echo, p50 / p99    ${shown(result.echo_p50_ms)} / ${shown(result.echo_p99_ms)} ms`,
       `unprotected echo, p50        ${shown(result.echo_unprotected_p50_ms)} ms`,
-      `protected / unprotected      ${shown(result.echo_p50_ms / result.echo_unprotected_p50_ms)}`,
+      `protection adds to an echo   ${shown(result.echo_p50_ms - result.echo_unprotected_p50_ms)} ms`,
       `engine memory overhead       ${shown(result.engine_extra_memory_mib)} MiB`,
       `monitor action, p50          ${shown(result.monitor_p50_ms)} ms`,
       `accelerator                  ${result.accel}`,
