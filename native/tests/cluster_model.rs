@@ -12,7 +12,8 @@
 //! nodes. `witness/` is a separate model of a pair with a witness. `topology/` is a separate model of the grant and the
 //! quorum in clusters of two to five nodes. `journal/` is a separate model of the decision to merge a failover journal.
 //! `orphan.rs` adds a Xen domain that outlives its engine. `busy.rs` adds a failover while Pacemaker waits for another action.
-//! `deferred_stop.rs` adds an instance that outlives its stop action.
+//! `deferred_stop.rs` adds an instance that outlives its stop action. `waiting_move.rs` is a separate model of a standby
+//! during a long sync.
 //!
 //! `service.rs` checks liveness and explains why it does not use stateright for that.
 //!
@@ -53,5 +54,7 @@ mod replay;
 mod searches;
 #[path = "cluster_model/tests/topology.rs"]
 mod topology;
+#[path = "cluster_model/tests/waiting_moves.rs"]
+mod waiting_moves;
 #[path = "cluster_model/tests/witness/mod.rs"]
 mod witness;

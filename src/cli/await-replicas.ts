@@ -1,7 +1,7 @@
 // `kemari await-replicas`: systemd runs it before it stops Pacemaker, which would shut down a guest that has no replica.
 // A demote is too late for this wait, because Pacemaker starts no instance on another node during an action.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { monotonic, wallClock } from '../common/clock.js';
+import { monotonic } from '../common/clock.js';
 import { messageOf, quote } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { pathsOf, type Environment } from '../common/paths.js';
@@ -10,7 +10,7 @@ import { writeAll } from '../common/write-all.js';
 import { withEngine } from '../engine/client.js';
 import { runsGuest, type EngineState } from '../engine/messages.js';
 import { localResources } from '../monitoring/local-instance.js';
-import { postponedUntil } from '../pacemaker/postponement.js';
+import { postponementOf } from '../pacemaker/postponement.js';
 import { simulate, type Simulation } from '../pacemaker/simulate.js';
 import { cibConfiguration } from '../pacemaker/tools.js';
 import { readLaunch } from '../state/launch.js';
@@ -18,8 +18,11 @@ import { askSupervisor } from '../supervisor/client/client.js';
 
 const WAIT_VARIABLE = 'KEMARI_REPLICA_WAIT';
 
-/** `peer`: a node can take a replica. `rejoin`: no node can, but Pacemaker may be restarting on one. */
-type Wait = 'peer' | 'rejoin' | undefined;
+/**
+ * `peer`: a node can take a replica. `rejoin`: no node can, but Pacemaker may be restarting on one.
+ * `postponed`: the guest has put this node in maintenance, so Pacemaker would exit without stopping anything.
+ */
+type Wait = 'peer' | 'rejoin' | 'postponed' | undefined;
 
 export interface LocalGuest {
   readonly resource: string;
@@ -56,11 +59,13 @@ export async function awaitReplicas(env: Environment): Promise<number> {
     for (const resource of waits.keys()) leaving.add(resource);
     await Promise.all([...leaving].map((resource) => requestReplica(resource, env)));
     if (waits.size === 0) break;
-    if ([...waits.values()].includes('peer')) takerAt = monotonic();
+    const kinds = [...waits.values()];
+    if (kinds.some((kind) => kind !== 'rejoin')) takerAt = monotonic();
     const names = [...waits.keys()].join(', ');
     if (names !== shown) say(`waiting up to ${wait_ms / 1000} s for a replica of ${names}`);
     shown = names;
-    if (monotonic() - began >= wait_ms || monotonic() - takerAt >= limits.rejoin_wait_ms) {
+    const isOver = monotonic() - began >= wait_ms || monotonic() - takerAt >= limits.rejoin_wait_ms;
+    if (isOver && !kinds.includes('postponed')) {
       say(`no replica of ${names} after ${Math.floor((monotonic() - began) / 1000)} s; stopping Pacemaker`);
       return 0;
     }
@@ -102,11 +107,14 @@ async function readWaits(env: Environment): Promise<ReadonlyMap<string, Wait>> {
   const guests = (await Promise.all(reads)).flat();
   if (guests.length === 0) return new Map();
   try {
-    // The CIB comes first, because a postponed demote that ends in between must not look like an unmanaged resource.
-    const [cib, next] = [await cibConfiguration(), await simulate(limits.cluster_tool_max_ms)];
-    const isPostponed = ({ resource }: LocalGuest) => (postponedUntil(cib, resource) ?? 0) > wallClock();
+    // A postponement that ends or begins during the simulation must not look like the administrator's maintenance.
+    const before = await cibConfiguration();
+    const next = await simulate(limits.cluster_tool_max_ms);
+    const cibs = [before, await cibConfiguration()];
+    const isPostponed = ({ resource }: LocalGuest) =>
+      cibs.some((cib) => postponementOf(cib, resource) === 'active');
     const waits = guests.map(
-      (one) => [one.resource, isPostponed(one) ? 'peer' : decideWait(one, next)] as const,
+      (one) => [one.resource, isPostponed(one) ? 'postponed' : decideWait(one, next)] as const,
     );
     return new Map(waits.filter(([, wait]) => wait !== undefined));
   } catch (error) {

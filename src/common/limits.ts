@@ -178,8 +178,9 @@ export const limits = {
   replica_request_ms: 60_000,
   /** With protect=false: how often a secondary checks whether the primary has closed the link. */
   link_poll_ms: 100,
-  /** The share of its remaining time for which a demote waits for a sync, and how long a postponement then lasts. */
+  /** The share of its remaining time for which a demote waits for a sync, its poll interval, and when a postponement expires. */
   postpone_after_share: 0.75,
+  postpone_poll_ms: 2_000,
   postpone_ms: 300_000,
   /** How long such a demote waits for an interrupted sync to begin again. */
   postpone_reconnect_ms: 30_000,

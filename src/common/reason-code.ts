@@ -15,6 +15,7 @@ export const reasonCodes = [
   'network-recovering',
   'peer-avoided',
   'protection-off',
+  'move-waits',
   'failover-journal',
   // These identify hazards.
   'link-loss',

@@ -1,5 +1,6 @@
 // Finds the steps for one VM in the transition that Pacemaker would start now. The result only permits a step. The proof
 // for a promotion comes from `promotion/clearance.ts`. Pure.
+import type { Simulation } from '../pacemaker/simulate.js';
 import type { GraphAction, TransitionGraph } from '../pacemaker/transition-graph.js';
 
 /** The local instance of a VM. */
@@ -106,4 +107,22 @@ export function isPlainRestart(graph: TransitionGraph, instance: Omit<Instance, 
       stop !== undefined &&
       actionsBefore(one).includes(stop),
   );
+}
+
+/**
+ * What a demote that waits for a sync does next.
+ * @param next the transition that would follow the demote
+ */
+export function decideWaitingDemote(
+  next: Simulation,
+  { resource, node }: Omit<Instance, 'clone'>,
+): 'demote' | 'wait' | 'postpone' {
+  // A node that shuts down in maintenance would leave its guest behind.
+  if (next.outcome.nodes.some(({ name, shutdown }) => name === node && shutdown)) return 'demote';
+  const isTakenBack = next.includes('promote', resource, node) && !next.includes('stop', resource, node);
+  if (isTakenBack) return 'postpone';
+  if (next.nodesOf(resource).every((one) => one === node)) return 'demote';
+  // The shutdown or the fencing of another node must not wait for the sync.
+  const isNodeWaiting = next.actions.some((one) => one.operation === 'do_shutdown' || isFencing(one));
+  return isNodeWaiting ? 'postpone' : 'wait';
 }

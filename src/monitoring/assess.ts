@@ -103,11 +103,12 @@ function assessPrimary(
       );
     case 'unhealthy':
       return advise(reason, remedy ?? `check the guest and its disks on ${node}`);
-    case 'syncing':
-      return advise(
-        `the initial sync is at ${/\d+%/.exec(status)?.[0] ?? '0%'}`,
-        `kemari status ${resource} --wait`,
-      );
+    case 'syncing': {
+      const progress = `the initial sync is at ${/\d+%/.exec(status)?.[0] ?? '0%'}`;
+      if (loss?.cause?.code === 'move-waits' && remedy !== undefined)
+        return advise(`${progress}; ${loss.reason ?? ''}`, remedy);
+      return advise(progress, `kemari status ${resource} --wait`);
+    }
     case 'unprotected': {
       if (loss?.cause?.code === 'protection-off' && remedy !== undefined)
         return { ...advise(reason, remedy), turned_off: true };

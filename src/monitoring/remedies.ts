@@ -24,6 +24,8 @@ const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string) => 
     `repair ${node} or its sync link; to protect the guest at once, run: pcs resource update ${resource} max_delay=0`,
   'protection-off': (_, resource) =>
     `to protect or move the guest, run: pcs resource update ${resource} protect=true`,
+  'move-waits': (node, resource) =>
+    `keep ${node} running until the guest has moved; to take the move back, run pcs node unstandby ${node}, or after a ban: pcs resource clear ${resource}-clone`,
   'link-loss': (node) =>
     `check the cables, the switch ports and the error counters of the sync link to ${node}`,
   'link-bandwidth': (node) => `check the speed and the other traffic of the sync link to ${node}`,

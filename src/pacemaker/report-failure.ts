@@ -1,3 +1,4 @@
+import { limits } from '../common/limits.js';
 import { lookUpDc, tool } from './tools.js';
 
 /** The controller state when no transition is pending. */
@@ -22,4 +23,10 @@ export async function controllerState(): Promise<string | undefined> {
  */
 export async function reportFailure(resource: string, node: string): Promise<void> {
   await tool('crm_resource', ['--fail', '--resource', resource, '--node', node]);
+}
+
+/** Makes Pacemaker forget the instance on a node and probe it. @throws AgentError if the cluster rejects the request */
+export async function requestProbe(resource: string, node: string): Promise<void> {
+  const args = ['--refresh', '--resource', resource, '--node', node];
+  await tool('crm_resource', args, limits.record_bytes, limits.cluster_tool_max_ms);
 }

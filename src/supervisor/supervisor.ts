@@ -87,7 +87,7 @@ export class Supervisor {
       blocked: () => this.#promoter.checkBlocked(),
       busy: () => busyFailover.step(),
       unpromoted: () => this.#demoter.demoteIfUnwanted(),
-      postponed: () => this.#demoter.postponed.step(),
+      postponed: () => this.#demoter.continuePostponement(),
       boot: () => state.bootWatch.gate.check(() => coordinator.whyNoColdStart()),
       announce: () => witness.announce(),
       journal: () => coordinator.mergeJournal(),

@@ -281,6 +281,7 @@ const REMEDIES: Record<ReasonCode, readonly [condition: keyof typeof REPORTS, no
     'network-recovering': ['unready', '', /^kemari status vm1 --wait$/],
     'peer-avoided': ['unprotected', ':n2', /^repair n2 .*pcs resource update vm1 max_delay=0$/],
     'protection-off': ['unprotected', '', /pcs resource update vm1 protect=true$/],
+    'move-waits': ['unprotected', '', /to take the move back, run pcs node unstandby n1/],
     'failover-journal': ['unprotected', '', /^keep n1 running; if the fencing has failed/],
     'link-loss': ['unhealthy', ':n2', /cables.*sync link to n2$/],
     'link-bandwidth': ['unhealthy', ':n2', /speed.*sync link to n2$/],

@@ -24,6 +24,7 @@ mod service;
 mod spare_nodes;
 mod state;
 pub mod topology;
+pub mod waiting_move;
 pub mod witness;
 
 use stateright::{Model, Property};

@@ -1,10 +1,11 @@
 // Restores what the agent has added to the CIB's configuration. A push from configuration management deletes all of it.
 import { stat } from 'node:fs/promises';
-import { monotonic, wallClock } from '../../common/clock.js';
+import { monotonic } from '../../common/clock.js';
 import type { Element } from '../../common/xml.js';
+import { nodeElement } from '../../pacemaker/cib.js';
 import { parseConstraint } from '../../pacemaker/fencing-constraint.js';
 import { canOutweighSoleCopy, hasPromotedConstraint } from '../../pacemaker/hazards.js';
-import { endPostponement, postponedUntil } from '../../pacemaker/postponement.js';
+import { endPostponement, postponementOf } from '../../pacemaker/postponement.js';
 import { completeSettings } from '../../pacemaker/production-settings.js';
 import { readResourceSettings } from '../../pacemaker/resource-settings.js';
 import { vmResources } from '../../pacemaker/resources.js';
@@ -34,6 +35,9 @@ export async function checkCibSettings(parts: SupervisorParts): Promise<void> {
   const vm = readResourceSettings(cib, launch.resource);
   if (!vm || !canOutweighSoleCopy(cib, vm)) store.update({ top_score_need: 'none' });
   else store.update({ top_score_need: hasPromotedConstraint(cib, vm) ? 'urgent' : 'precaution' });
+  // An earlier supervisor may have left a postponement behind.
+  const own = nodeElement(cib, launch.node);
+  if (own && postponementOf(own, launch.resource)) store.update({ move_wait: 'postponed' });
   if (vm?.clone === undefined) return;
   const restoreSettings = async () => {
     if (await completeSettings(cib, vm.id)) log.info('updated the production settings in the CIB');
@@ -43,8 +47,7 @@ export async function checkCibSettings(parts: SupervisorParts): Promise<void> {
     restoreSettings(),
     restoreConstraint(parts, cib, vm.clone),
     restorePrimitive(parts, cib),
-    // A supervisor that has died leaves its postponement behind.
-    (postponedUntil(cib, vm.id) ?? Infinity) < wallClock() ? endPostponement(vm.id) : undefined,
+    postponementOf(cib, vm.id) === 'expired' ? endPostponement(vm.id) : undefined,
   ]);
   for (const result of results) if (result.status === 'rejected') throw result.reason;
 }

@@ -58,8 +58,16 @@ export class ConditionReporter {
       replica.problem === undefined ? undefined : { reason: replica.problem, cause: replica.cause };
     const replica_problem = this.#parts.stateStore.failure?.message ?? unmet ?? network_problem;
     const lacks_max_delay = !this.#parts.store.model.max_delay_ms;
+    const awaits_move = this.#parts.store.model.move_wait !== undefined;
     this.#history.see(
-      conditionOf({ engine, guest_problem, replica_problem, is_protection_off, lacks_max_delay }),
+      conditionOf({
+        engine,
+        guest_problem,
+        replica_problem,
+        is_protection_off,
+        awaits_move,
+        lacks_max_delay,
+      }),
       wallClock(),
     );
     // The reason code goes first, because a reader queries it after the protection attribute.

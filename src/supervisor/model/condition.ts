@@ -41,6 +41,7 @@ export interface ConditionEvidence {
   /** Why this node could not be promoted although it has a replica. */
   readonly replica_problem?: Problem | string | undefined;
   readonly is_protection_off?: boolean;
+  readonly awaits_move?: boolean;
   /** Without `max_delay`, the engine avoids a peer only for protect=false. */
   readonly lacks_max_delay?: boolean;
 }
@@ -48,6 +49,11 @@ export interface ConditionEvidence {
 const TURNED_OFF: Problem = {
   reason: 'protect=false is set, so the guest cannot fail over or be moved',
   cause: { code: 'protection-off' },
+};
+
+const MOVE_WAITS: Problem = {
+  reason: 'the guest waits for its replica before it moves, and the actions of other resources wait with it',
+  cause: { code: 'move-waits' },
 };
 
 /** Returns undefined if no guest runs here and nothing is wrong with the replica. Pure. */
@@ -59,10 +65,12 @@ export function conditionOf(evidence: ConditionEvidence): Condition | undefined 
   if (!runsGuest(state)) return undefined;
   const off = state === 'solo' && evidence.is_protection_off ? TURNED_OFF : undefined;
   const avoided = evidence.lacks_max_delay ? undefined : avoidance(engine);
+  const move = evidence.awaits_move ? MOVE_WAITS : undefined;
   return deriveProtection(state, {
     crashed: crash === null ? undefined : crashReason(crash),
     unhealthy: journalProblem(engine) ?? diskProblem(engine) ?? linkProblem(engine) ?? guest_problem,
-    replication: journalWait(engine) ?? off ?? avoided ?? errorOf(engine, 'replication'),
+    replication: journalWait(engine) ?? move ?? off ?? avoided ?? errorOf(engine, 'replication'),
+    move,
   });
 }
 

@@ -60,8 +60,8 @@ export interface Model {
   readonly replica_wanted_until?: number | undefined;
   /** The generation whose replica the fencing steps are to give up for protect=false. */
   readonly unwanted_replica?: number | undefined;
-  /** When the current postponement of a demote expires. */
-  readonly demote_postponed_until?: number | undefined;
+  /** The guest waits for a sync before it moves. See `postponed-demote.ts`. */
+  readonly move_wait?: 'in-demote' | 'postponed' | undefined;
 
   // Reports to the peers and the operator. Null deletes the attribute.
   readonly condition?: DatedCondition | null;

@@ -13,12 +13,12 @@ import type { Model } from './model.js';
  * @param needsReplica this host has a problem, so the guest may have to move
  */
 export function isProtectionOff(
-  model: Pick<Model, 'protect' | 'replica_wanted_until' | 'demote_postponed_until'>,
+  model: Pick<Model, 'protect' | 'replica_wanted_until' | 'move_wait'>,
   needsReplica: boolean,
   now: number,
 ): boolean {
-  const { protect, replica_wanted_until = -Infinity, demote_postponed_until } = model;
-  const isLeaving = now < replica_wanted_until || demote_postponed_until !== undefined;
+  const { protect, replica_wanted_until = -Infinity, move_wait } = model;
+  const isLeaving = now < replica_wanted_until || move_wait !== undefined;
   return protect === false && !needsReplica && !isLeaving;
 }
 

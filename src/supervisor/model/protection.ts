@@ -19,18 +19,20 @@ export interface Problems {
   readonly unhealthy?: Problem | string | undefined;
   /** Why replication has stopped. */
   readonly replication?: Problem | undefined;
+  /** A demote waits for the sync. */
+  readonly move?: Problem | undefined;
 }
 
 export type GuestProtection =
   | { readonly name: 'protected' | 'syncing'; readonly reason: null }
-  | ({ readonly name: 'unprotected' | 'frozen' | 'crashed' | 'unhealthy' } & Problem);
+  | ({ readonly name: 'syncing' | 'unprotected' | 'frozen' | 'crashed' | 'unhealthy' } & Problem);
 
 /** Returns the most severe condition that applies, with its reason. Pure. */
 export function deriveProtection(state: GuestState, problems: Problems = {}): GuestProtection {
-  const { crashed, unhealthy, replication } = problems;
+  const { crashed, unhealthy, replication, move } = problems;
   if (crashed !== undefined) return { name: 'crashed', reason: crashed };
   if (state === 'frozen') return { name: 'frozen', reason: 'the secondary does not respond', ...replication };
   if (unhealthy !== undefined) return { name: 'unhealthy', ...asProblem(unhealthy) };
   if (state === 'solo') return { name: 'unprotected', reason: 'no secondary is connected', ...replication };
-  return { name: state, reason: null };
+  return state === 'syncing' && move ? { name: state, ...move } : { name: state, reason: null };
 }

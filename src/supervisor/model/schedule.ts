@@ -64,8 +64,8 @@ export const SCHEDULE = {
   unpromoted: whenQuiet(({ observation }, last) =>
     after(observation?.resumed_at, last, limits.unpromoted_check_ms),
   ),
-  postponed: ({ demote_postponed_until, operations }, last) =>
-    demote_postponed_until === undefined || operations.length > 0 ? Infinity : last.ended_at + limits.tick_ms,
+  postponed: ({ move_wait, operations }, last) =>
+    move_wait === 'postponed' && operations.length === 0 ? last.ended_at + limits.tick_ms : Infinity,
   boot: (model, last) =>
     isActive(model) ? after(model.boot_wait?.at, last, limits.boot_check_ms) : Infinity,
   announce: ({ unfenced }, last) => after(unfenced?.at, last, limits.announce_ms),

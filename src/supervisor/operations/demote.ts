@@ -31,7 +31,7 @@ type Demotion = DemotePlan & { readonly leave: () => void };
 
 /** Runs the demote operation. It occupies the queue and may wait for fencing steps, which run concurrently. */
 export class Demoter {
-  readonly postponed: PostponedDemote;
+  readonly #postponed: PostponedDemote;
   readonly #parts: SupervisorParts;
   readonly #state: ResourceState;
   readonly #coordinator: FencingCoordinator;
@@ -45,7 +45,7 @@ export class Demoter {
     coordinator: FencingCoordinator,
     settings: SettingsReconciler,
   ) {
-    this.postponed = new PostponedDemote(parts);
+    this.#postponed = new PostponedDemote(parts, state);
     this.#parts = parts;
     this.#state = state;
     this.#coordinator = coordinator;
@@ -74,7 +74,11 @@ export class Demoter {
     const { session } = this.#state.local;
     if (!session) return;
     void this.#state
-      .exclusively(async () => this.#state.persist(session, await session.status()))
+      .exclusively(async () => {
+        // The reports must not stand still during a long wait.
+        if (this.#parts.store.model.move_wait === 'in-demote') await this.#state.refresh();
+        else await this.#state.persist(session, await session.status());
+      })
       .catch((error: unknown) => {
         this.#parts.log.warn(messageOf(error));
       });
@@ -99,9 +103,17 @@ export class Demoter {
     const isInGrace = local.seen?.state === 'protected' && monotonic() - since < limits.unpromoted_ms;
     if (outcome === 'pause' && isInGrace) return;
     log.warn({ outcome }, 'the scheduler does not promote this node; demoting the guest');
+    await this.#demoteWithoutAction(outcome === 'pause');
+  }
+
+  /** See `postponed-demote.ts`. */
+  async continuePostponement(): Promise<void> {
+    if (await this.#postponed.step()) await this.#demoteWithoutAction(false);
+  }
+
+  #demoteWithoutAction(is_final: boolean): Promise<void> {
     const end = monotonic() + limits.omitted_demote_ms;
-    const shutdown = end - limits.end_guest_reserve_ms;
-    await this.demote({ mode: 'acpi', shutdown, end, is_final: outcome === 'pause' });
+    return this.demote({ mode: 'acpi', shutdown: end - limits.end_guest_reserve_ms, end, is_final });
   }
 
   async #demote(until: Demotion): Promise<void> {
@@ -119,21 +131,20 @@ export class Demoter {
       return;
     }
     if (engine.role === 'primary') {
-      const failoverNode = await this.#demoteUnlessDisksHang(session, engine, until);
-      if (failoverNode !== undefined) {
-        const reason = `the guest's disks are unresponsive: killed the guest to fail over to ${failoverNode}`;
+      const result = await this.#demoteUnlessDisksHang(session, engine, until);
+      if (result === 'postponed') return;
+      if (result !== undefined) {
+        const reason = `the guest's disks are unresponsive: killed the guest to fail over to ${result.failoverNode}`;
         await this.#state.killGuest(new AgentError('engine-failed', reason));
         return;
       }
     }
-    if (this.#parts.store.model.demote_postponed_until === undefined) await this.#endDemotion(engine.role);
+    await this.#endDemotion(engine.role);
   }
 
   /** @returns the session, or undefined if no engine is running */
   async #beginDemotion(): Promise<EngineSession | undefined> {
     forgetDegraded(this.#parts.paths.run_dir);
-    // A postponement has expired, or the administrator has removed it.
-    this.#parts.store.update({ demote_postponed_until: undefined });
     await this.#state.endEarlyResume();
     return this.#parts.store.model.phase === 'running' ? this.#state.local.session : undefined;
   }
@@ -167,7 +178,7 @@ export class Demoter {
     session: EngineSession,
     engine: EngineStatus,
     until: Demotion,
-  ): Promise<string | undefined> {
+  ): Promise<{ readonly failoverNode: string } | 'postponed' | undefined> {
     let isOver = false;
     const demotion = this.#demotePrimary(session, engine, until).finally(() => {
       isOver = true;
@@ -176,21 +187,25 @@ export class Demoter {
       const seen = await this.#state.local.observe(session);
       return await diskFailoverTarget(this.#parts, seen);
     };
-    const hangs = async (): Promise<string | undefined> => {
+    const hangs = async () => {
       for (;;) {
         await sleep(limits.tick_ms);
         if (isOver) return undefined;
         const failoverNode = await check().catch(() => undefined);
-        if (failoverNode !== undefined) return failoverNode;
+        if (failoverNode !== undefined) return { failoverNode };
       }
     };
     // Ignore a switchover error that arrives after the disk check has won the race.
     demotion.catch(() => undefined);
-    return await Promise.race([demotion.then(() => undefined), hangs()]);
+    return await Promise.race([demotion, hangs()]);
   }
 
   /** A powered-off or unprotected guest remains the newest copy. Only a switchover makes it outdated. */
-  async #demotePrimary(session: EngineSession, engine: EngineStatus, until: Demotion): Promise<void> {
+  async #demotePrimary(
+    session: EngineSession,
+    engine: EngineStatus,
+    until: Demotion,
+  ): Promise<'postponed' | undefined> {
     const { cluster, stateStore } = this.#parts;
     await this.#state.persist(session, engine);
     const ended = await this.#state.health.stopIfUnhealthy(session, engine, until);
@@ -213,9 +228,9 @@ export class Demoter {
     const mayGetReplica = !engine.journal || (await this.#mayGetReplicaAfterMerge(session));
     if (mayGetReplica && engine.state !== 'protected') {
       await reconnectForSwitchover(this.#parts, session, this.#settings, until.end);
-      if (await this.postponed.begin(session, until.end)) return;
+      if (await this.#postponed.begin(until.end)) return 'postponed';
     }
-    await this.#handOver(session, until, swapGeneration, mayGetReplica);
+    return this.#handOver(session, until, swapGeneration, mayGetReplica);
   }
 
   /** Pacemaker starts no other transition during a demote, so it neither retries a fencing nor starts an instance. */
@@ -238,7 +253,7 @@ export class Demoter {
     until: Demotion,
     swapGeneration: number | undefined,
     mayGetReplica: boolean,
-  ): Promise<void> {
+  ): Promise<undefined> {
     const { stateStore, log } = this.#parts;
     const leftMs = Math.max(until.end - monotonic(), 1);
     const outcome = await session.demote(leftMs, swapGeneration, mayGetReplica ? leftMs : 1);

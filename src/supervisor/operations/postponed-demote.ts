@@ -1,106 +1,123 @@
-// Keeps a guest running whose new replica needs longer than the demote timeout. The stop after that demote would shut it down.
+// Keeps a guest running until its new replica is complete. The stop after an earlier demote would shut it down.
+// The demote waits for the sync. If the sync outlasts the demote's timeout, the supervisor makes Pacemaker repeat the demote:
 //
-//   1. Shortly before the timeout, the supervisor makes the resource unmanaged. The demote returns, and the guest keeps running.
-//   2. The supervisor requests a probe, from which Pacemaker learns that the instance is still promoted.
-//   3. When the sync has ended, the resource becomes managed again, and Pacemaker repeats the demote.
+//   1. It puts its node in maintenance. The demote returns, and the guest keeps running.
+//   2. It requests a probe, from which Pacemaker learns that the instance is still promoted.
+//   3. It ends the maintenance as soon as Pacemaker has done its work on the other nodes.
 //
-// If the postponement expires first, the repeated demote begins another one. The other node has no complete replica
-// meanwhile, and this node's state attribute says that it runs the guest. The Unpromoted role before step 2 is therefore no proof.
+// This node's state attribute says that it runs the guest. The Unpromoted role before step 2 is therefore no proof.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
-import { runsGuest, type EngineStatus } from '../../engine/messages.js';
+import { runsGuest } from '../../engine/messages.js';
+import { decideWaitingDemote } from '../../fencing/scheduled-steps.js';
 import { clusterView } from '../../pacemaker/dc-query.js';
 import { pendingActions } from '../../pacemaker/pending-actions.js';
-import { endPostponement, postpone } from '../../pacemaker/postponement.js';
+import { endPostponement, postpone, postponementOf } from '../../pacemaker/postponement.js';
+import { controllerState, IDLE, requestProbe } from '../../pacemaker/report-failure.js';
 import { simulate } from '../../pacemaker/simulate.js';
-import { tool } from '../../pacemaker/tools.js';
+import { cibConfiguration } from '../../pacemaker/tools.js';
 import { recordPromoted } from '../../pacemaker/workarounds/stale-monitor.js';
 import type { SupervisorParts } from '../cluster/parts.js';
-import type { EngineSession } from '../process/engine-session.js';
+import type { ResourceState } from '../instance/resource-state.js';
 
 export class PostponedDemote {
   readonly #parts: SupervisorParts;
-  #isProbeRequested = false;
-  #syncSeenAt = -Infinity;
+  readonly #state: ResourceState;
+  /** A new supervisor may have missed a sync. */
+  #syncSeenAt = monotonic();
 
-  constructor(parts: SupervisorParts) {
+  constructor(parts: SupervisorParts, state: ResourceState) {
     this.#parts = parts;
+    this.#state = state;
   }
 
   /**
-   * Waits for a sync in progress, and postpones the demote if the sync outlasts the wait. Never throws.
+   * Waits for a sync in progress, and postpones the demote if it cannot wait any longer. Never throws.
    * @param deadline the monotonic time at which the demote ends
    * @returns false if the caller must demote the guest
    */
-  async begin(session: EngineSession, deadline: number): Promise<boolean> {
+  async begin(deadline: number): Promise<boolean> {
     const { launch, paths, store, log } = this.#parts;
+    const { resource, node } = launch;
     const end = monotonic() + (deadline - monotonic()) * limits.postpone_after_share;
     const query_ms = Math.ceil(Math.max((deadline - end) / 4, 1));
+    const pause_ms = Math.min(limits.postpone_poll_ms, query_ms);
     try {
-      const { state, peer } = await session.status();
-      if (!this.#observeSync(state) || !(await this.#mayPostpone(peer.node, query_ms))) return false;
-      while (monotonic() < end) {
-        await sleep(limits.fencing_poll_ms);
-        if (!this.#observeSync((await session.status()).state) || store.isIn('stop')) return false;
+      // Only Pacemaker's own demote action can be repeated.
+      const own = (await pendingActions()).filter((one) => one.resource === resource && one.node === node);
+      if (!own.some(({ operation }) => operation === 'demote')) return false;
+      for (;;) {
+        const next = await this.#decide(query_ms);
+        if (next === 'demote') return false;
+        if (next === 'postpone' || monotonic() + pause_ms >= end) break;
+        await sleep(pause_ms);
       }
-      // The administrator may have disabled the resource or stopped the cluster during the wait.
-      if (!(await this.#mayPostpone(peer.node, query_ms))) return false;
-      await postpone(launch.resource, limits.postpone_ms);
+      store.update({ move_wait: 'postponed' });
+      await postpone(resource, node, limits.postpone_ms);
+      // Pacemaker would leave the guest behind if it began to stop on this node just before the maintenance.
+      await sleep(pause_ms);
+      if ((await this.#decide(query_ms)) === 'demote') {
+        await this.#end();
+        return false;
+      }
     } catch (error) {
       log.warn(`failed to postpone the demote until the replica is complete: ${messageOf(error)}`);
       return false;
+    } finally {
+      if (store.model.move_wait === 'in-demote') store.update({ move_wait: undefined });
     }
     recordPromoted(paths.run_dir, true);
-    this.#isProbeRequested = false;
-    store.update({ demote_postponed_until: monotonic() + limits.postpone_ms });
-    log.warn('the replica is not complete: the guest stays here, and the resource is unmanaged until it is');
+    log.warn('the replica is not complete: the guest stays here, and Pacemaker repeats the demote');
     return true;
   }
 
-  /** Takes the next step of a postponement. */
-  async step(): Promise<void> {
+  /** A scheduler that does not answer is no reason to end the guest. */
+  async #decide(timeout_ms: number): Promise<'demote' | 'wait' | 'postpone'> {
     const { launch, store, log } = this.#parts;
-    const { resource, node } = launch;
-    const { demote_postponed_until = 0, observation } = store.model;
-    const state = observation?.engine?.state;
-    if (monotonic() < demote_postponed_until && state !== undefined && runsGuest(state)) {
-      const isSyncing = this.#observeSync(state);
-      if (this.#isProbeRequested && isSyncing) return;
-      const { role } = (await clusterView(resource, node, limits.cluster_tool_ms)).nodes.get(node) ?? {};
-      if (role === 'unpromoted' && !this.#isProbeRequested) {
-        const args = ['--refresh', '--resource', resource, '--node', node];
-        await tool('crm_resource', args, limits.record_bytes, limits.cluster_tool_max_ms);
-        this.#isProbeRequested = true;
-        return;
-      }
-      if (role !== 'promoted' || isSyncing) return;
-    }
-    await endPostponement(resource);
-    const replica_wanted_until = monotonic() + limits.replica_request_ms;
-    store.update({ demote_postponed_until: undefined, replica_wanted_until });
-    log.info('Pacemaker manages the resource again');
-  }
-
-  /** Whether a sync is in progress. An interrupted one counts for a while, because the engine reconnects by itself. */
-  #observeSync(state: EngineStatus['state']): boolean {
+    const { state } = await this.#state.requireSession().status();
     if (state === 'syncing') this.#syncSeenAt = monotonic();
-    else if (state !== 'solo' && state !== 'frozen') this.#syncSeenAt = -Infinity;
-    return monotonic() < this.#syncSeenAt + limits.postpone_reconnect_ms;
+    else if (state !== 'solo' && state !== 'frozen') return 'demote';
+    // The engine reconnects by itself after an interruption.
+    if (monotonic() > this.#syncSeenAt + limits.postpone_reconnect_ms || store.isIn('stop')) return 'demote';
+    store.update({ move_wait: store.model.move_wait ?? 'in-demote' });
+    try {
+      const next = await simulate(timeout_ms, `${launch.resource}_demote_0@${launch.node}`);
+      return decideWaitingDemote(next, launch);
+    } catch (error) {
+      log.warn(`failed to ask the scheduler whether the guest must still move: ${messageOf(error)}`);
+      return 'wait';
+    }
   }
 
   /**
-   * Only Pacemaker's demote action can be postponed, and only for a replica that stays in service. A node that shuts down
-   * would leave an unmanaged guest behind.
+   * Takes the next step of a postponement. The CIB has its whole state.
+   * @returns whether the caller must demote the guest now
    */
-  async #mayPostpone(target: string | null, timeout_ms: number): Promise<boolean> {
-    const { resource, node } = this.#parts.launch;
-    const [pending, next] = await Promise.all([pendingActions(), simulate(timeout_ms)]);
-    return (
-      pending.some((one) => one.resource === resource && one.node === node && one.operation === 'demote') &&
-      next.nodesOf(resource).some((other) => other === target) &&
-      !next.outcome.nodes.some(({ name, shutdown }) => name === node && shutdown)
-    );
+  async step(): Promise<boolean> {
+    const { launch, store } = this.#parts;
+    const { resource, node } = launch;
+    const state = store.model.observation?.engine?.state;
+    const isActive = postponementOf(await cibConfiguration(), resource) === 'active';
+    if (isActive && state !== undefined && runsGuest(state)) {
+      // If the sync ends before the probe, Pacemaker promotes the replica. That promote waits for the switchover.
+      const isPromoting = (await pendingActions()).some(
+        (one) => one.resource === resource && one.operation === 'promote',
+      );
+      if (isPromoting && state === 'protected') return true;
+      const { role } = (await clusterView(resource, node, limits.cluster_tool_ms)).nodes.get(node) ?? {};
+      if (role === 'unpromoted') await requestProbe(resource, node);
+      if (role !== 'promoted' || (await controllerState()) !== IDLE) return false;
+    }
+    await this.#end();
+    return false;
+  }
+
+  async #end(): Promise<void> {
+    const { launch, store, log } = this.#parts;
+    await endPostponement(launch.resource);
+    store.update({ move_wait: undefined, replica_wanted_until: monotonic() + limits.replica_request_ms });
+    log.info('Pacemaker manages this node again');
   }
 }

@@ -3,7 +3,6 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, expect, test } from 'vitest';
-import { Partitions } from '../../lab/partitions.js';
 import { PROJECT } from '../../lab/project.js';
 import { VERIFIER_DISK_SIZE, WriteVerifier } from '../../lab/traffic/write-verifier.js';
 import { ClusterActions } from '../cluster-actions.js';
@@ -112,44 +111,6 @@ test('a standby of the primary moves the guest with all its writes, and protecti
   await booted.close();
   await run(primary, 'pcs constraint remove stale');
   await setProtect('true');
-});
-
-test('a standby keeps the guest and its storage although its replica needs longer than the demote timeout', async () => {
-  const primary = await guest.protected();
-  const [traffic, boots] = [await startTraffic(guest), await guest.coldBoots()];
-  const update = (settings: string) => run(primary, `pcs resource update ${RESOURCE} ${settings} --wait`);
-  await run(primary, 'pcs resource create fs ocf:pacemaker:Dummy clone interleave=true --wait');
-  await run(primary, `pcs constraint order fs-clone then ${RESOURCE}-clone`);
-  await update('protect=false resync_rate=1 op demote timeout=20s');
-  await turnedOff();
-  // A new instance needs all of the RAM, and the rate limit makes that outlast the timeout.
-  await run(guest.other(primary), `pcs node standby ${guest.other(primary)} --wait`);
-  await run(guest.other(primary), `pcs node unstandby ${guest.other(primary)} --wait`);
-  await run(primary, `pcs node standby ${primary}`);
-  const promoted = new RegExp(`Promoted ${primary} \\(.*unmanaged`);
-  await expect.poll(() => run(primary, 'crm_mon -1'), POLL).toMatch(promoted);
-  // An interrupted sync must not end the postponement.
-  const partitions = new Partitions(guest.lab);
-  await partitions.block([{ from: primary, to: guest.other(primary), network: 'sync', protocol: 'tcp' }]);
-  await guest.state(primary, ['solo'], WAIT.timeout_ms);
-  await sleep(10_000);
-  await partitions.heal();
-  await guest.state(primary, ['syncing'], WAIT.timeout_ms);
-  expect(await run(primary, 'crm_mon -1')).toMatch(promoted);
-  expect(await run(primary, 'crm_resource --locate --resource fs-clone')).toContain(primary);
-  expect(await run(primary, 'KEMARI_REPLICA_WAIT=2 kemari await-replicas')).toContain('waiting up to 2 s');
-  await traffic.answered(50);
-
-  await guest.promotedOn(guest.other(primary), 400_000);
-  await guest.lab.settled(WAIT.timeout_ms);
-  expect(await run(primary, 'cibadmin --query --scope resources')).not.toContain('is-managed');
-  expect(await run(primary, 'crm_resource --locate --resource fs-clone')).not.toContain(primary);
-  await run(primary, `pcs node unstandby ${primary}`);
-  await update('protect=true resync_rate= op demote timeout=120s');
-  await guest.protected();
-  await expect.poll(() => run(primary, 'crm_mon -1'), POLL).not.toContain('Failed');
-  await traffic.answered(50);
-  expect(await guest.coldBoots()).toBe(boots);
 });
 
 test('the wait before Pacemaker stops gives the guest a replica', async () => {

@@ -8,7 +8,7 @@ test.for([
   ['protect=false', { protect: false }, false, true],
   ['a host with a problem', { protect: false }, true, false],
   ['a guest that is about to leave', { protect: false, replica_wanted_until: 101 }, false, false],
-  ['a postponed demote', { protect: false, demote_postponed_until: 101 }, false, false],
+  ['a postponed demote', { protect: false, move_wait: 'postponed' }, false, false],
   ['an expired request for a replica', { protect: false, replica_wanted_until: 100 }, false, true],
 ] as const)('whether protection is off: %s', ([, model, needsReplica, expected]) => {
   expect(isProtectionOff(model, needsReplica, 100)).toBe(expected);

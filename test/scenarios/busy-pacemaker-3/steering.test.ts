@@ -1,0 +1,3 @@
+import { steeringScenarios } from '../busy/steering.js';
+
+steeringScenarios('trixie');

@@ -1,0 +1,3 @@
+import { waitingMoveScenarios } from '../busy/waiting-move.js';
+
+waitingMoveScenarios('trixie');

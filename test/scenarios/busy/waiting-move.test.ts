@@ -1,0 +1,3 @@
+import { waitingMoveScenarios } from './waiting-move.js';
+
+waitingMoveScenarios();
