@@ -1,4 +1,4 @@
-// A node returns from a snapshot, while the guest runs on the other node or after the whole cluster has stopped.
+// A node returns from a snapshot, while the guest runs on the other node or after the whole cluster has lost power.
 import { setTimeout as sleep } from 'node:timers/promises';
 import fc from 'fast-check';
 import { startCluster, stopCluster } from '../../lab/node-changes.js';
@@ -40,7 +40,7 @@ interface Rollback {
   readonly is_stopped: boolean;
   readonly age_s: number;
   readonly how: SiteStop;
-  /** The other node stops too. */
+  /** The other node loses power too. After a shutdown, only one node might have the guest's last writes. */
   readonly is_cold: boolean;
 }
 
@@ -71,4 +71,4 @@ export const ROLLBACK: fc.Arbitrary<Action> = fc
     how: fc.constantFrom(...SITE_STOPS),
     is_cold: fc.boolean(),
   })
-  .map(rollback);
+  .map((drawn) => rollback(drawn.is_cold ? { ...drawn, how: 'a power failure' } : drawn));

@@ -13,8 +13,8 @@ import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 
 export const IMAGE = '/var/lib/vm1.img';
 export const WAIT = { timeout_ms: 120_000, interval_ms: 500 };
-/** The bits of a dirty bitmap follow a header of one page. */
-const COUNT_DIRTY_BYTES = `tail -c +4097 /var/lib/kemari/${RESOURCE}/vda.marks | tr -d '\\0' | wc -c`;
+/** The bits of a dirty bitmap follow a header of one page. Two bytes cover 1 MiB. */
+const COUNT_DIRTY_BYTES = `tail -c +4097 /var/lib/kemari/${RESOURCE}/vda.marks | head -c ${2 * DISTANT_BLOCKS_MIB} | tr -d '\\0' | wc -c`;
 
 export interface RollbackCluster {
   readonly guest: ProtectedGuest;

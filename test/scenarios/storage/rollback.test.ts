@@ -1,4 +1,5 @@
 // A node returns from a snapshot, with its image, its state directory and its CIB. See also rollback-secondary.test.ts.
+import { readFile } from 'node:fs/promises';
 import { describe, expect, test } from 'vitest';
 import { SITE_STOPS, startSite, stopSite } from '../../lab/site.js';
 import type { Snapshot } from '../../lab/snapshot.js';
@@ -17,15 +18,19 @@ import {
   type RollbackCluster,
 } from './rollback-steps.js';
 
+/** The replication state that a node has stored. The node may be off. */
+async function syncOf({ guest }: RollbackCluster, node: string): Promise<string> {
+  const path = guest.lab.onDisk(node, `/var/lib/kemari/${guest.resource}/state.json`);
+  return (JSON.parse(await readFile(path, 'utf8')) as { sync: string }).sync;
+}
+
 /** Takes a snapshot of the node that may boot the guest alone, while the VM is disabled. Then boots the guest again. */
 async function snapshotOfDisabled(cluster: RollbackCluster): Promise<Snapshot> {
   const { guest } = cluster;
   await pcsResource(guest, 'disable');
-  const states = guest.lab.nodes.map((node) =>
-    guest.lab.node(node).run(['cat', `/var/lib/kemari/${guest.resource}/state.json`]),
-  );
-  const index = (await Promise.all(states)).findIndex((state) => state.includes('"clean"'));
-  const snapshot = await snapshotOf(cluster, guest.lab.nodes[index] ?? 'with a clean state');
+  const node = (await syncOf(cluster, 'n1')) === 'clean' ? 'n1' : 'n2';
+  expect(await syncOf(cluster, node)).toBe('clean');
+  const snapshot = await snapshotOf(cluster, node);
   await pcsResource(guest, 'enable');
   await guest.protected();
   return snapshot;
@@ -59,8 +64,16 @@ describe.for(SITE_STOPS)('after %s of the whole cluster', (how) => {
     await writeAndClear(cluster);
     const boots = await guest.coldBoots();
     await stopSite(guest.lab, how);
+    const other = guest.other(snapshot.node);
+    // A shutdown can outdate the other copy. The rollback may then have destroyed the guest's last writes.
+    const needs_choice = how === 'a shutdown' && (await syncOf(cluster, other)) === 'outdated';
     await snapshot.restore();
     await startSite(guest.lab);
+    if (needs_choice) {
+      const advice = await awaitReason(guest, other, `${snapshot.node} has gone back in time`);
+      expect(await guest.coldBoots()).toBe(boots);
+      await follow(guest, advice);
+    }
     await expectAllWrites(cluster);
     expect(await guest.coldBoots()).toBe(boots + 1);
   }
@@ -106,7 +119,7 @@ describe('if the node has run the guest alone since its rollback', () => {
     const only_here = await blocks.write();
 
     await lab.power.on(absent);
-    const advice = await awaitReason(guest, snapshot.node, `${absent} keeps its disks`);
+    const advice = await awaitReason(guest, snapshot.node, 'keeps its disks');
     expect((await lab.exec(absent, ['kemari', 'status', '--check'])).exit_code).toBe(1);
     await lab.node(absent).run(['grep', '--quiet', only_there, IMAGE]);
     await follow(guest, advice);
