@@ -13,7 +13,7 @@
 //! quorum in clusters of two to five nodes. `journal/` is a separate model of the decision to merge a failover journal.
 //! `orphan.rs` adds a Xen domain that outlives its engine. `busy.rs` adds a failover while Pacemaker waits for another action.
 //! `deferred_stop.rs` adds an instance that outlives its stop action. `waiting_move.rs` is a separate model of a standby
-//! during a long sync.
+//! during a long sync. `rollback.rs` adds a host that returns from a snapshot.
 //!
 //! `service.rs` checks liveness and explains why it does not use stateright for that.
 //!
@@ -50,6 +50,8 @@ mod orphans;
 mod redundant_guards;
 #[path = "cluster_model/tests/replay.rs"]
 mod replay;
+#[path = "cluster_model/tests/rollbacks.rs"]
+mod rollbacks;
 #[path = "cluster_model/tests/searches.rs"]
 mod searches;
 #[path = "cluster_model/tests/topology.rs"]

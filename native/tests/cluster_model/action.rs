@@ -82,6 +82,8 @@ pub enum Action {
     CutPower,
     UnblockQuorum { node: Node },
     ForceBoot { node: Node },
+    TakeSnapshot { node: Node },
+    RollBack { node: Node },
     WriteDifferentDisks,
     InterruptRestore { node: Node },
 }

@@ -78,8 +78,11 @@ impl Cluster {
                     ..persisted
                 },
             },
-            // A forced boot elsewhere ends the right to boot alone.
-            Engine::Empty if persisted.sync == Sync::Solo && Self::sees_later_era(state, node) => {
+            // A forced boot elsewhere ends the right to boot alone, and so does a rollback.
+            Engine::Empty
+                if persisted.sync == Sync::Solo
+                    && (Self::sees_later_era(state, node) || self.sees_rollback(state, node)) =>
+            {
                 PersistentState {
                     sync: Sync::Outdated,
                     ..persisted

@@ -103,6 +103,9 @@ impl Cluster {
         if has_rival && self.has_guard(Guard::CompareAtFirstStart) {
             return false;
         }
+        if self.sees_rollback(state, node) {
+            return false;
+        }
         if self.boots_elsewhere {
             return self.may_boot_elsewhere(state, node);
         }

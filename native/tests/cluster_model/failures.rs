@@ -46,6 +46,10 @@ pub enum Event {
     UnblockQuorum,
     /// `kemari force-boot`, after `pcs quorum unblock` if the peer is off.
     ForceBoot,
+    /// The operator takes a snapshot of a host's disks and records.
+    Snapshot,
+    /// That host returns to it while it is off.
+    RollBack,
     /// Each node has its own data before the first start.
     DifferentDisks,
     /// `kemari restore` fails after it has written a part of the disks.
@@ -205,6 +209,8 @@ impl Cluster {
                 is_alone.then_some(Action::UnblockQuorum { node })
             }
             Event::ForceBoot => Self::can_force(state, node).then_some(Action::ForceBoot { node }),
+            Event::Snapshot => Some(Action::TakeSnapshot { node }),
+            Event::RollBack => Self::rollback_of(state, node),
             Event::InterruptedRestore => (Self::are_at_rest(state) && state.restoring.is_none())
                 .then_some(Action::InterruptRestore { node }),
             Event::FalseConfirmation => {

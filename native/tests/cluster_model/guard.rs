@@ -107,6 +107,10 @@ pub enum Guard {
     ForcedCibWins,
     /// A node with data refuses a primary of another era, unless the forced disks include its generation.
     OtherEraIsRefused,
+    /// A node whose sync points show a rollback does not boot the guest, and gives up its right to boot alone.
+    BehindDoesNotBoot,
+    /// The engine refuses a resync from a primary whose sync points show a rollback.
+    NewerDiskIsKept,
     /// A constraint from before a forced boot is removed.
     SupersededIsRemoved,
     /// The constraint of an unfinished restore stays, even with `boot_elsewhere`.

@@ -18,6 +18,7 @@ mod promotion;
 mod properties;
 mod recovery;
 mod replication;
+mod rollback;
 mod scheduler;
 mod secondary;
 mod service;
@@ -214,6 +215,8 @@ impl Cluster {
             }
             Action::UnblockQuorum { node } => Self::unblock_quorum(state, node),
             Action::ForceBoot { node } => self.force_boot(state, node),
+            Action::TakeSnapshot { node } => Self::take_snapshot(state, node),
+            Action::RollBack { node } => Self::roll_back(state, node)?,
             Action::WriteDifferentDisks => Self::differ(state),
             Action::InterruptRestore { node } => Self::interrupt_restore(state, node),
             _ => return None,
@@ -248,6 +251,7 @@ impl Model for Cluster {
         let was_together = state.are_members();
         self.take_step(&mut state, action)?;
         self.report_dead_guests(&mut state);
+        Self::age_snapshot(&mut state);
         state.last_copy_discarded |=
             last.has_copy() && !state.has_copy() && action.is_by_supervisor();
         if was_together && !state.are_members() {

@@ -110,11 +110,11 @@ impl Cluster {
                         era_of(last) == era_of(own.generation) && own.generation <= last
                     })
             });
-        self.has_guard(Guard::OtherEraIsRefused)
-            && own.sync != Sync::None
-            && !is_invalidated
+        let is_of_other_era = self.has_guard(Guard::OtherEraIsRefused)
             && era_of(own.generation) != era_of(generation)
-            && !is_included
+            && !is_included;
+        let is_newer = self.has_guard(Guard::NewerDiskIsKept) && state.hosts[other(node)].is_behind;
+        is_newer || (own.sync != Sync::None && !is_invalidated && is_of_other_era)
     }
 
     /// Whether a member reports a later era than this node's.
@@ -142,6 +142,11 @@ impl Cluster {
                 actions.push(Action::Invalidate { node });
             }
         }
+        actions.extend(
+            NODES
+                .into_iter()
+                .filter_map(|node| self.rollback_remedy(state, node)),
+        );
         if let Some(node) = state.restoring {
             actions.push(Action::CompleteRestore { node });
         }
@@ -149,6 +154,7 @@ impl Cluster {
 
     pub fn invalidate(state: &mut State, node: Node) {
         Self::stop(state, node);
+        state.hosts[other(node)].is_behind = false;
         let host = &mut state.hosts[node];
         (host.has_unique_data, host.current) = (false, false);
         host.persisted = PersistentState {

@@ -139,6 +139,10 @@ impl Cluster {
         state.hosts[node].engine = Engine::Primary { mode, generation };
         let current = state.hosts[node].current;
         state.hosts[node].has_unique_data = false;
+        state
+            .hosts
+            .iter_mut()
+            .for_each(|host| host.is_behind = false);
         let secondary = &mut state.hosts[other(node)];
         (secondary.engine, secondary.current) = (Engine::InSync { generation }, current);
         Some(())

@@ -3,6 +3,8 @@
 //! The model does not count packets. `Host::current` records whether a host's copy, in memory or on disk, covers all
 //! released output. An unprotected guest is assumed to send immediately, which is the worst case.
 
+use super::rollback::Snapshot;
+
 /// One of the two nodes.
 pub type Node = usize;
 
@@ -185,6 +187,8 @@ pub struct Host {
     pub current: bool,
     /// The disks have data that the peer lacks, and the operator has not discarded it. No decision may read this.
     pub has_unique_data: bool,
+    /// The peer has recorded a later sync point with this host than this host has.
+    pub is_behind: bool,
     pub forced_boot: Option<ForcedBoot>,
 }
 
@@ -236,6 +240,7 @@ pub struct State {
     pub eras: u8,
     /// The node whose restore has left the shared disks inconsistent.
     pub restoring: Option<Node>,
+    pub snapshot: Option<Snapshot>,
     /// Number of failures and administrator commands so far.
     pub events: u8,
 }
@@ -342,6 +347,7 @@ impl State {
             dead_guest: None,
             current: false,
             has_unique_data: false,
+            is_behind: false,
             forced_boot: None,
         };
         let primary = Host {
@@ -378,6 +384,7 @@ impl State {
             last_copy_discarded: false,
             eras: 0,
             restoring: None,
+            snapshot: None,
             events: 0,
         }
     }
