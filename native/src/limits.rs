@@ -239,6 +239,8 @@ pub const DISK_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 pub const DISK_IDLE_FLUSH_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval for clearing obsolete dirty bits in the bitmap files.
 pub const BITMAP_CLEAN_INTERVAL: Duration = Duration::from_secs(30);
+/// Minimum time between two sync points of the replicated disks. Each costs both hosts one flush of a bitmap file.
+pub const SYNC_POINT_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which a secondary makes an NFS server recall the delegations on the shared disks.
 pub const DELEGATION_RECALL_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum unsent disk data while guest RAM is being sent. The remainder is sent with the guest paused.

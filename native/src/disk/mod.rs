@@ -46,6 +46,7 @@ pub use replication::bitmap_file::{DiskReplicaState, PreviousState};
 pub use replication::copies::{DiskReplicas, Identity, ReadDone, ReplicaBitmap, Rest, Stored};
 pub use replication::permit::label_of;
 pub use replication::recognition::bitmap_for;
+pub use replication::sync_points::{PointExchange, SyncPoints};
 pub use shared::GuestIoError;
 pub use storage::{Storage, TakeOverError};
 pub use writeback::extents::{Content, Extents};

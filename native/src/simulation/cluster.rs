@@ -96,6 +96,9 @@ impl Cluster {
     pub(super) fn crash(&mut self, node: usize) {
         if self.nodes[node].take().is_some() {
             self.world.trace(|| format!("n{node} is down"));
+            self.world.copies[node]
+                .borrow_mut()
+                .crash(self.world.one_in(2));
         }
         self.forget(node);
     }

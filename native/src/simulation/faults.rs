@@ -89,6 +89,11 @@ fn detects_missing_dirty_bits() {
 }
 
 #[test]
+fn detects_a_replica_from_a_snapshot() {
+    assert_detected(Fault::IgnoreSyncPoints, &[Disk]);
+}
+
+#[test]
 fn detects_bitmap_cleared_without_peer() {
     assert_detected(Fault::ClearBitmapWithoutPeer, &[Disk]);
 }

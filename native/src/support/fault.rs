@@ -93,6 +93,9 @@ pub(crate) enum Fault {
     /// Do not record writes in the dirty bitmap.
     #[cfg(test)]
     SkipDirtyBitmap,
+    /// Trust the bitmaps of two disk replicas with the same ID, although one has returned from a snapshot.
+    #[cfg(test)]
+    IgnoreSyncPoints,
     /// Treat the disk replicas as equal after the secondary has disconnected.
     ClearBitmapWithoutPeer,
     /// Do not send the disk blocks that are still dirty at the first checkpoint.

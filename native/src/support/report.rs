@@ -13,6 +13,8 @@ pub enum ReasonCode {
     NoSpace,
     /// A resync would overwrite a disk that is not a copy of the guest's.
     ForeignDisk,
+    /// A resync would overwrite writes that the primary's disk lacks.
+    NewerDisk,
     /// A shared disk is not the same storage on both nodes.
     StorageDiffers,
     /// The Ceph user may not blocklist the holder of a lock.

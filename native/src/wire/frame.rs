@@ -133,6 +133,8 @@ pub enum FrameKind {
     ReadRequest = 65,
     /// Secondary: the digests of those blocks. The epoch field is the number of the first one.
     ReadDigests = 66,
+    /// Either node: it has recorded a sync point. The epoch field is the point, and the payload is the number of the disk.
+    SyncPoint = 67,
 }
 
 impl FrameKind {
@@ -224,6 +226,7 @@ impl FrameKind {
             64 => Self::Blocks,
             65 => Self::ReadRequest,
             66 => Self::ReadDigests,
+            67 => Self::SyncPoint,
             _ => return None,
         })
     }

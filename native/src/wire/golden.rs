@@ -13,7 +13,9 @@ use super::frame::Header;
 use super::limits::{HEADER_BYTES, PAGE_BYTES, PROTOCOL_MAX, PROTOCOL_MIN};
 use super::references::{BlockHasher, Offer, ReadRequest, Reference, short_digest};
 use super::*;
-use crate::disk::{ChangeRecord, ChunkSet, Identity, ReplicaBitmap, WriteBuffer, Writes};
+use crate::disk::{
+    ChangeRecord, ChunkSet, Identity, ReplicaBitmap, SyncPoints, WriteBuffer, Writes,
+};
 
 const CONTROLS: [ControlKind; 20] = [
     ControlKind::Hello,
@@ -151,6 +153,11 @@ fn connection() -> Vec<u8> {
     );
     encoder.control(ControlKind::ScrubDigests, 7, 0, &scrub::digest(first));
     add_version_15(&mut encoder, first, &opening);
+    // Version 16.
+    let mut with_points = marked();
+    with_points.copy.points = Some(SyncPoints { own: 8, common: 6 });
+    encoder.disk_marks(7, &with_points);
+    encoder.control(ControlKind::SyncPoint, 7, 9, &[1]);
     wire.extend(written(&mut outgoing, &[]));
     wire
 }
@@ -199,6 +206,7 @@ fn marked() -> ReplicaBitmap {
         copy: Identity {
             disk: 1,
             id: Uuid::from_u128(5),
+            points: None,
         },
         marks: vec![9; 3],
     }

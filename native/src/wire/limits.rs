@@ -14,9 +14,11 @@ pub const PROTOCOL_SCRUB: u16 = 14;
 pub const PROTOCOL_BATCHES: u16 = 14;
 /// The oldest protocol version that has references.
 pub const PROTOCOL_REFERENCES: u16 = 15;
+/// The protocol version that added sync points.
+pub const PROTOCOL_SYNC_POINTS: u16 = 16;
 
 /// The newest protocol version that this engine supports.
-pub const PROTOCOL_MAX: u16 = 15;
+pub const PROTOCOL_MAX: u16 = 16;
 
 /// The largest window that a secondary may offer, in blocks.
 pub const MAX_WINDOW_BLOCKS: u32 = 1 << 18;

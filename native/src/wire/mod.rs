@@ -31,6 +31,7 @@
 //!    │                                                       │
 //!    │ Input*                     copies of inbound packets  │
 //!    │ DiskChanges*               the change record          │
+//!    │ SyncPoint                  both have recorded a point │
 //!    │ Addresses*                 the guest's MAC addresses  │
 //!    │ ScrubRequest / ScrubDigests  comparison of RAM        │
 //!    │              ReferenceKey  allows references          │
@@ -87,6 +88,7 @@
 //! | 13 | discard entries in `DiskWrites`; `DriveChange`, `DriveChangeResult`, `DriveChangeCommit`, `DriveChangeCancel` (`role/primary/drive_change.rs`); `DiskChanges` (`disk/changes/record.rs`); `Follow`, `Candidate`, `Matched`, `Unmatched` (`compare.rs`); the machine may have a TPM |
 //! | 14 | `Addresses` (`addresses.rs`); `ScrubRequest`, `ScrubDigests` (`scrub.rs`); several `Deltas` frames, also between `Pages` frames (`page_batch.rs`) |
 //! | 15 | `ReferenceKey`, `References`, `Blocks`, `ReadRequest`, `ReadDigests` and references in `DiskWrites` (`references.rs`) |
+//! | 16 | `SyncPoint`, and sync points in `DiskMarks` and `DiskBegin` (`disk_copies.rs`) |
 
 pub mod addresses;
 pub mod compare;

@@ -225,7 +225,8 @@ impl Store {
         if let Some(marks) = &self.marks
             && !marks.is_in_use()
             && let Ok(known) = self.known("")
-            && let Err(error) = marks.record_clean_close(known.written_ns)
+            && let Err(error) =
+                (marks.save_cleared()).and_then(|()| marks.record_clean_close(known.written_ns))
         {
             tracing::warn!(
                 error = report::chain(&error),

@@ -41,6 +41,14 @@ pub enum WritebackError {
         /// The target names and backend names.
         disks: String,
     },
+    /// A resync would overwrite writes that its source has lost. Nothing was written.
+    #[error(
+        "it keeps its disks, because {disks} has writes that the primary lacks, as after the primary's return to a snapshot"
+    )]
+    Newer {
+        /// The target names and backend names.
+        disks: String,
+    },
     /// The backend hangs, so the outcome of the write is unknown.
     #[error("I/O to the local disk replicas has stalled for {} s", waited.as_secs())]
     Stuck {
@@ -54,6 +62,7 @@ impl WritebackError {
     pub fn code(&self) -> Option<ReasonCode> {
         match self {
             Self::Foreign { .. } => Some(ReasonCode::ForeignDisk),
+            Self::Newer { .. } => Some(ReasonCode::NewerDisk),
             Self::Locked { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => {
                 Some(ReasonCode::CephBlocklist)
             }

@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use super::Disks;
 use crate::disk::backend::writeback_error::WritebackError;
@@ -14,7 +14,9 @@ use crate::disk::replication::copies::{
 };
 use crate::disk::replication::reading::Readers;
 use crate::disk::replication::receiving::Receiver;
+use crate::disk::replication::recorder::record_pending;
 use crate::disk::replication::sending::{Sender, marked};
+use crate::disk::replication::sync_points::PointExchange;
 use crate::disk::writeback::writes::Writes;
 use crate::limits::{COPY_STUCK_AFTER, DISK_IO_TIMEOUT};
 
@@ -34,6 +36,10 @@ impl Disks {
     /// Secondary: opens the disk replicas in the background, as the next received write would.
     pub fn open_replicas(&self) {
         self.receiving(Receiver::open);
+    }
+
+    fn bitmap_of(&self, disk: u8) -> Option<&Bitmap> {
+        self.shared.stores.get(usize::from(disk))?.marks()
     }
 
     fn replication(&self) -> MutexGuard<'_, Replication> {
@@ -119,11 +125,13 @@ impl DiskReplicas for Disks {
         let copies = stores.filter_map(|(store, disk)| Some((store, store.marks()?, disk)));
         copies
             .map(|(store, marks, disk)| ReplicaBitmap {
+                // The bits come first, because a point that is recorded meanwhile removes some.
+                marks: marks.to_bytes_for(store.bytes()),
                 copy: Identity {
                     disk,
                     id: marks.copy().id,
+                    points: Some(marks.points()),
                 },
-                marks: marks.to_bytes_for(store.bytes()),
             })
             .collect()
     }
@@ -185,6 +193,40 @@ impl DiskReplicas for Disks {
 
     fn mark_clean(&self) {
         marked(&self.shared.stores).for_each(Bitmap::mark_clean);
+    }
+
+    fn advance_points(&self) -> bool {
+        let mut has_advanced = false;
+        for marks in marked(&self.shared.stores) {
+            has_advanced |= marks.with_exchange(|exchange| exchange.advance(SystemTime::now()));
+        }
+        if has_advanced {
+            record_pending(&self.shared);
+        }
+        has_advanced
+    }
+
+    fn take_unsent_point(&self) -> Option<(u8, u64)> {
+        let mut stores = self.shared.stores.iter().zip(0..);
+        stores.find_map(|(store, disk)| {
+            Some((
+                disk,
+                store.marks()?.with_exchange(PointExchange::take_unsent)?,
+            ))
+        })
+    }
+
+    fn note_point_answer(&self, disk: u8, point: u64) {
+        if let Some(marks) = self.bitmap_of(disk) {
+            marks.with_exchange(|exchange| exchange.note_answer(point));
+        }
+    }
+
+    fn accept_point(&self, disk: u8, point: u64) {
+        let marks = self.bitmap_of(disk);
+        if marks.is_some_and(|marks| marks.with_exchange(|exchange| exchange.accept(point))) {
+            record_pending(&self.shared);
+        }
     }
 
     fn receive(&self, copies: Vec<Identity>) {

@@ -3,8 +3,10 @@
 //!
 //! Each host durably marks a chunk dirty before it writes to the chunk. After any crash, the union of both bitmaps therefore
 //! covers all differences. Bits are cleared lazily once both replicas match. The file holds a superset of the dirty bits, so
-//! random writes rarely wait for a bitmap update.
+//! random writes rarely wait for a bitmap update. [Sync points](super::sync_points) extend this guarantee to a host that
+//! returns from a snapshot.
 
+mod points;
 mod resize;
 mod state;
 
@@ -15,17 +17,19 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+use std::time::SystemTime;
 
 use fixedbitset::FixedBitSet;
 use uuid::Uuid;
 
 use self::state::State;
 use super::bitmap_file::{
-    DiskReplicaState, Header, PAGE_BITS, PAGE_BYTES, decode_bits, decode_header, encode_header,
-    full, open, put_page, replace_file,
+    DiskReplicaState, Header, PAGE_BITS, PAGE_BYTES, decode_bits, decode_header, encode_file,
+    encode_header, full, open, put_page, read_points, replace_file,
 };
 use super::dirty_set::DirtySet;
 use super::lineage::new_lineage;
+use super::sync_points::{PointExchange, SyncPoints};
 use crate::disk::backend::identity::StorageIdentity;
 
 /// Minimum chunk size. A large disk uses larger chunks to stay within the maximum chunk count.
@@ -69,7 +73,7 @@ pub struct Bitmap {
     users: AtomicUsize,
     /// A lock-free copy of the header flag.
     has_content: AtomicBool,
-    /// Held while the header is written. Never lock it while holding `state`.
+    /// Held while the header or the sync points are written. Never lock it while holding `state`.
     header: Mutex<Header>,
     state: Mutex<State>,
     /// Serializes writes of bitmap pages. Never lock it while holding `state`.
@@ -122,10 +126,11 @@ impl Bitmap {
             has_content: contents != Contents::Blank,
             ..Header::new(bytes, copy, known)
         };
-        let written = replace_file(path, header, &marks);
+        let points = SyncPoints::new(SystemTime::now());
+        let written = replace_file(path, &encode_file(header, &marks, points));
         written
             .and_then(|()| open(path))
-            .map(|file| Self::of(path, file, known, header, marks))
+            .map(|file| Self::of(path, file, known, header, marks, points))
             .map_err(|source| of_path(path, source))
     }
 
@@ -151,7 +156,9 @@ impl Bitmap {
             Ok(()) => {
                 let header = decode_header(&header).filter(|header| header.matches(bytes, known));
                 let marks = decode_bits(&bits, chunks(bytes));
-                let found = header.map(|header| Self::of(path, file, known, header, marks));
+                let points = read_points(&file, marks.len());
+                let points = points.map_err(|source| of_path(path, source))?;
+                let found = header.map(|header| Self::of(path, file, known, header, marks, points));
                 // Clear the clean-close timestamp, because the disk is in use again.
                 found
                     .iter()
@@ -169,6 +176,7 @@ impl Bitmap {
         known: &StorageIdentity,
         header: Header,
         marks: FixedBitSet,
+        points: SyncPoints,
     ) -> Self {
         Self {
             path: path.to_owned(),
@@ -181,6 +189,7 @@ impl Bitmap {
             state: Mutex::new(State {
                 copy: header.copy,
                 marks: DirtySet::new(marks.clone()),
+                exchange: PointExchange::new(points),
                 wanted: marks.clone(),
                 durable: marks,
             }),
@@ -311,7 +320,7 @@ impl Bitmap {
     /// An I/O error on the bitmap file. The caller must then not write to these ranges.
     pub fn mark(&self, ranges: impl Iterator<Item = Range<u64>>) -> io::Result<()> {
         let mut state = self.lock();
-        if !state.copy.is_consistent {
+        if !state.records_writes() {
             return Ok(());
         }
         let mut missing: Option<Range<usize>> = None;
@@ -333,7 +342,7 @@ impl Bitmap {
     /// See [`Bitmap::mark`].
     pub fn write(&self, range: &Range<u64>) -> io::Result<InFlightWrite<'_>> {
         let mut state = self.lock();
-        let range = if state.copy.is_consistent {
+        let range = if state.records_writes() {
             range.clone()
         } else {
             0..0
@@ -353,13 +362,16 @@ impl Bitmap {
     /// Clears the dirty bits after both hosts have durably stored all completed writes.
     pub fn mark_clean(&self) {
         let state = &mut *self.lock();
+        state.exchange.retain(state.marks.dirty());
         state.marks.mark_clean();
-        state.wanted.clone_from(state.marks.dirty());
+        if !state.exchange.is_paired() {
+            state.wanted.clone_from(state.marks.dirty());
+        }
     }
 
-    /// Returns the dirty chunks.
+    /// Returns the chunks that a resync must copy.
     pub fn marked(&self) -> FixedBitSet {
-        self.lock().marks.dirty().clone()
+        self.lock().marked()
     }
 
     /// Encodes the dirty chunks for the peer.
@@ -368,16 +380,17 @@ impl Bitmap {
     }
 
     /// Durably merges the peer's bitmap, as encoded by [`Bitmap::to_bytes`]. `None` means that the peer's replica is
-    /// unrelated, and marks every chunk dirty.
+    /// unrelated, and marks every chunk dirty. The retained bits become dirty again.
     ///
     /// # Errors
     /// A [`BitmapError`].
     pub fn add(&self, theirs: Option<&[u8]>) -> Result<(), BitmapError> {
         let mut state = self.lock();
         let chunks = state.wanted.len();
-        let theirs = theirs.map_or_else(|| full(chunks), |bytes| decode_bits(bytes, chunks));
-        state.marks.add(&theirs);
-        state.wanted.union_with(&theirs);
+        let mut added = theirs.map_or_else(|| full(chunks), |bytes| decode_bits(bytes, chunks));
+        added.union_with(&state.marked());
+        state.marks.add(&added);
+        state.wanted.union_with(&added);
         drop(state);
         self.save_cleared()
     }
@@ -415,8 +428,13 @@ impl Bitmap {
     /// Records that both hosts have durably stored the data sent for these chunks.
     pub fn confirm(&self, runs: impl Iterator<Item = Range<usize>>) {
         let state = &mut *self.lock();
-        runs.for_each(|chunks| state.marks.confirm(chunks));
-        state.wanted.clone_from(state.marks.dirty());
+        for chunks in runs {
+            (state.exchange).retain_range(chunks.clone(), state.wanted.len());
+            state.marks.confirm(chunks);
+        }
+        if !state.exchange.is_paired() {
+            state.wanted.clone_from(state.marks.dirty());
+        }
     }
 
     /// Writes the cleared bits to the file.

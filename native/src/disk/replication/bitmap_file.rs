@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! one page: header (see `encode_header()`)
-//! then one bit per chunk, least significant bit first
+//! then one bit per chunk, least significant bit first, in whole pages
+//! then the sync points (see `encode_points()`), which releases up to 0.7.0 omit and ignore
 //! ```
 //! `kemari invalidate` replaces the file with the line [`INVALIDATED`]. `kemari restore` replaces it with [`RESTORED`], the
 //! previous replica ID, a newline and the disk's [label](super::overwrite::label_of).
@@ -12,17 +13,20 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
 use fixedbitset::FixedBitSet;
 use uuid::Uuid;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::sync_points::SyncPoints;
 use crate::disk::backend::identity::StorageIdentity;
 
 const MAGIC: [u8; 8] = *b"KEMARIbm";
 const VERSION: u32 = 3;
+const POINTS_MAGIC: [u8; 8] = *b"KEMARIsp";
+const POINTS_BYTES: usize = 32;
 /// Declares the disk inconsistent. A release that does not know this line treats the bitmap as lost.
 const INVALIDATED: &[u8] = b"KEMARI invalidated\n";
 /// Declares that the disk has new contents but keeps its lineage.
@@ -36,8 +40,7 @@ pub struct DiskReplicaState {
     /// Assigned to both replicas by a full sync. The two bitmaps cover all differences only if the IDs match.
     /// Its upper half is the [lineage](super::lineage).
     pub id: Uuid,
-    /// Whether the replica is consistent, that is, not partway through a resync. Only a consistent replica records dirty
-    /// bits. During a resync, the source records them.
+    /// Whether the replica is consistent, that is, not partway through a resync.
     pub is_consistent: bool,
 }
 
@@ -163,7 +166,7 @@ pub(super) fn open(path: &Path) -> io::Result<File> {
 }
 
 /// Atomically replaces the bitmap file.
-pub(super) fn replace_file(path: &Path, header: Header, marks: &FixedBitSet) -> io::Result<()> {
+pub(super) fn replace_file(path: &Path, contents: &[u8]) -> io::Result<()> {
     let next = path.with_extension("new");
     let mut options = OpenOptions::new();
     let mut file = options
@@ -172,13 +175,20 @@ pub(super) fn replace_file(path: &Path, header: Header, marks: &FixedBitSet) -> 
         .truncate(true)
         .mode(0o600)
         .open(&next)?;
-    file.write_all(&encode_header(header))?;
-    for page in 0..marks.len().div_ceil(PAGE_BITS) {
-        file.write_all(&page_of(marks, page))?;
-    }
+    file.write_all(contents)?;
     file.sync_all()?;
     fs::rename(&next, path)?;
     File::open(path.parent().unwrap_or(Path::new("/")))?.sync_all()
+}
+
+/// The contents of a whole bitmap file.
+pub(super) fn encode_file(header: Header, marks: &FixedBitSet, points: SyncPoints) -> Vec<u8> {
+    let mut contents = encode_header(header).to_vec();
+    for page in 0..marks.len().div_ceil(PAGE_BITS) {
+        contents.extend(page_of(marks, page));
+    }
+    contents.extend(encode_points(points));
+    contents
 }
 
 /// ```text
@@ -215,6 +225,48 @@ pub(super) fn decode_header(page: &[u8; PAGE_BYTES]) -> Option<Header> {
         has_content: page[14] != 0,
     };
     (encode_header(header) == *page).then_some(header)
+}
+
+/// The position of the sync points in a file with `chunks` bits.
+pub(super) fn points_offset(chunks: usize) -> u64 {
+    ((1 + chunks.div_ceil(PAGE_BITS)) * PAGE_BYTES) as u64
+}
+
+/// The record lies within one sector, so a write cannot tear it. `src/state/bitmap-file.ts` reads it too.
+///
+/// ```text
+/// 8 magic, u64 own point, u64 common point, u64 xxh3 of the preceding bytes
+/// ```
+pub(super) fn encode_points(points: SyncPoints) -> [u8; POINTS_BYTES] {
+    let mut record = [0; POINTS_BYTES];
+    record[..8].copy_from_slice(&POINTS_MAGIC);
+    record[8..16].copy_from_slice(&points.own.to_le_bytes());
+    record[16..24].copy_from_slice(&points.common.to_le_bytes());
+    let checksum = xxh3_64(&record[..24]);
+    record[24..].copy_from_slice(&checksum.to_le_bytes());
+    record
+}
+
+/// Reads the sync points of a file with `chunks` bits. A missing or corrupt record has none.
+pub(super) fn read_points(file: &File, chunks: usize) -> io::Result<SyncPoints> {
+    let mut record = [0; POINTS_BYTES];
+    match file.read_exact_at(&mut record, points_offset(chunks)) {
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+            return Ok(SyncPoints::default());
+        }
+        read => read?,
+    }
+    let words = record.as_chunks().0;
+    let points = SyncPoints {
+        own: u64::from_le_bytes(words[1]),
+        common: u64::from_le_bytes(words[2]),
+    };
+    let is_valid = encode_points(points) == record;
+    Ok(if is_valid {
+        points
+    } else {
+        SyncPoints::default()
+    })
 }
 
 const WORD_BYTES: usize = size_of::<usize>();

@@ -8,6 +8,7 @@
 //!  next, rest  DiskCopy ────────────────────►  take_parts ─┐ in their order, by a thread of its own
 //!              (a transaction's DiskWrites) ►  take_epoch ─┤
 //!  confirm  ◄─ DiskCopied, DiskStored ───────  stored ◄────┘
+//!  advance_points ◄─ SyncPoint ─────────────►  accept_point
 //! ```
 
 use std::io;
@@ -17,6 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use uuid::Uuid;
 
+use super::sync_points::SyncPoints;
 use crate::disk::backend::writeback_error::WritebackError;
 use crate::disk::frontend::bulk_log::DiskRead;
 use crate::disk::writeback::writes::Writes;
@@ -31,6 +33,8 @@ pub struct Identity {
     pub disk: u8,
     /// See [`crate::disk::DiskReplicaState::id`].
     pub id: Uuid,
+    /// `None` if the protocol version of the connection has no sync points.
+    pub points: Option<SyncPoints>,
 }
 
 /// A disk replica on the secondary, with its dirty bitmap.
@@ -119,6 +123,22 @@ pub trait DiskReplicas {
 
     /// Clears the dirty bitmaps because both hosts have durably stored the same data.
     fn mark_clean(&self) {}
+
+    /// Primary: begins or repeats a sync point for each disk that needs one. Returns whether any did.
+    fn advance_points(&self) -> bool {
+        false
+    }
+
+    /// Returns the number of a disk and a point that it has recorded, if the peer must learn of it.
+    fn take_unsent_point(&self) -> Option<(u8, u64)> {
+        None
+    }
+
+    /// Primary: notes that the secondary has recorded `point`.
+    fn note_point_answer(&self, _disk: u8, _point: u64) {}
+
+    /// Secondary: records the primary's `point` in the background.
+    fn accept_point(&self, _disk: u8, _point: u64) {}
 
     /// Secondary: adopts these replica IDs. The replicas are inconsistent until the first epoch arrives.
     fn receive(&self, _copies: Vec<Identity>) {}

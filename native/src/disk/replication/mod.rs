@@ -12,4 +12,6 @@ pub mod permit;
 pub mod reading;
 pub mod receiving;
 pub mod recognition;
+pub mod recorder;
 pub mod sending;
+pub mod sync_points;

@@ -1,24 +1,54 @@
-//! Decides whether a resync may overwrite a disk. The disk must be a copy of the source, be blank, or have a permit.
+//! Decides whether a resync may overwrite a disk. The disk must be blank, have a permit, or be a copy of the source that is not
+//! provably newer.
 
 use std::{fs, io};
 
-use uuid::Uuid;
-
 use super::bitmap::Bitmap;
+use super::copies::Identity;
 use super::lineage::are_related;
 use super::permit::{label_of, permit_of, refusal_of};
 use crate::disk::backend::store::Store;
+use crate::disk::backend::writeback_error::WritebackError;
 
-/// Whether the replica with ID `source` may overwrite `store`. Records a refusal. May close the store.
+/// Checks that each source may overwrite its target. Records the refusals. May close the stores.
 ///
 /// # Errors
-/// If the disk cannot be read.
-pub(super) fn admit(store: &Store, marks: &Bitmap, source: Uuid) -> io::Result<bool> {
-    if store.is_expendable() || are_related(marks.copy().id, source) {
-        return Ok(true);
+/// The refusal, or the error of a disk that cannot be read.
+pub(super) fn admit<'a>(
+    targets: impl Iterator<Item = (&'a Store, &'a Bitmap, &'a Identity)>,
+) -> Result<(), WritebackError> {
+    let mut refused = Vec::new();
+    let mut is_any_foreign = false;
+    for (store, marks, source) in targets {
+        let is_foreign = !are_related(marks.copy().id, source.id);
+        let is_newer = marks.copy().is_consistent
+            && (source.points).is_some_and(|points| points.is_behind(marks.points()));
+        if !is_foreign && !is_newer {
+            continue;
+        }
+        let is_free = may_discard(store, marks).map_err(|source| WritebackError::Unreadable {
+            store: store.name(),
+            source,
+        })?;
+        if !is_free {
+            let target = marks.path().file_stem().unwrap_or_default();
+            refused.push(format!("{} ({})", target.display(), store.name()));
+            is_any_foreign |= is_foreign;
+        }
     }
+    let disks = refused.join(", ");
+    match (refused.is_empty(), is_any_foreign) {
+        (true, _) => Ok(()),
+        (false, true) => Err(WritebackError::Foreign { disks }),
+        (false, false) => Err(WritebackError::Newer { disks }),
+    }
+}
+
+/// Whether the data of `store` may be lost. Records a refusal.
+fn may_discard(store: &Store, marks: &Bitmap) -> io::Result<bool> {
     let label = label_of(&store.name(), marks.store());
-    if fs::read(permit_of(marks.path())).is_ok_and(|permit| permit == label.as_bytes()) {
+    let is_permitted = || fs::read(permit_of(marks.path())).is_ok_and(|it| it == label.as_bytes());
+    if store.is_expendable() || is_permitted() {
         return Ok(true);
     }
     // The check opens the backend, and an image must have only one storage daemon.

@@ -6,8 +6,6 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use uuid::Uuid;
-
 use super::bitmap::Bitmap;
 use super::bitmap_file::DiskReplicaState;
 use super::copies::{Identity, Stored};
@@ -15,6 +13,7 @@ use super::overwrite::admit;
 use super::permit::{forget_refusal, revoke_permit};
 use super::recognition::forget_former_disks;
 use super::sending::{BitmapCleaner, marked};
+use super::sync_points::SyncPoints;
 use crate::disk::backend::lock::OtherHolders;
 use crate::disk::backend::store::Store;
 use crate::disk::backend::store_error::StoreError;
@@ -199,14 +198,14 @@ fn write(inner: &Arc<Inner>, is_retry: bool) -> io::Result<JoinHandle<()>> {
     })
 }
 
-/// The replicas that a resync overwrites, each with the replica ID of its source.
+/// The replicas that a resync overwrites, each with the identity of its source.
 fn targets<'a>(
     stores: &'a [Store],
     copies: &'a [Identity],
-) -> impl Iterator<Item = (&'a Store, &'a Bitmap, Uuid)> {
-    copies.iter().filter_map(|Identity { disk, id }| {
-        let store = stores.get(usize::from(*disk))?;
-        Some((store, store.marks()?, *id))
+) -> impl Iterator<Item = (&'a Store, &'a Bitmap, &'a Identity)> {
+    copies.iter().filter_map(|source| {
+        let store = stores.get(usize::from(source.disk))?;
+        Some((store, store.marks()?, source))
     })
 }
 
@@ -289,22 +288,7 @@ impl Inner {
     fn open(&self, item: &Item) -> Result<(), WritebackError> {
         let stores = &self.disks.stores;
         if let Item::BeginResync(copies) = item {
-            let mut foreign = Vec::new();
-            for (store, marks, source) in targets(stores, copies) {
-                let name = store.name();
-                let is_admitted = admit(store, marks, source).map_err(|source| {
-                    let store = name.clone();
-                    WritebackError::Unreadable { store, source }
-                })?;
-                if !is_admitted {
-                    let target = marks.path().file_stem().unwrap_or_default();
-                    foreign.push(format!("{} ({name})", target.display()));
-                }
-            }
-            if !foreign.is_empty() {
-                let disks = foreign.join(", ");
-                return Err(WritebackError::Foreign { disks });
-            }
+            admit(targets(stores, copies))?;
         }
         let mut copies = stores.iter().filter(|store| store.marks().is_some());
         copies.try_for_each(|store| {
@@ -326,15 +310,17 @@ impl Inner {
         match item {
             Item::Open => Ok(()),
             Item::BeginResync(copies) => {
-                for (store, marks, id) in targets(stores, copies) {
+                for (store, marks, source) in targets(stores, copies) {
                     forget_former_disks(marks.path()).map_err(|error| store.lost(error))?;
                     // From now on, the primary's bitmap covers all differences.
                     let copy = DiskReplicaState {
-                        id,
+                        id: source.id,
                         is_consistent: false,
                     };
+                    let point = source.points.unwrap_or_default().own;
                     let done = marks.set_copy(copy).and_then(|()| {
                         marks.mark_clean();
+                        marks.begin_points(SyncPoints::shared(point))?;
                         marks.save_cleared()
                     });
                     done.map_err(|error| store.lost(io::Error::other(error)))?;
@@ -346,7 +332,12 @@ impl Inner {
                 }
                 Ok(())
             }
-            Item::Parts(parts) => apply(stores, parts, Stores::Copies),
+            Item::Parts(parts) => {
+                apply(stores, parts, Stores::Copies)?;
+                // The primary has flushed what it sends.
+                marked(stores).for_each(Bitmap::mark_clean);
+                Ok(())
+            }
             Item::Epoch(_, writes) => {
                 for store in stores {
                     if let Some(marks) = store.marks()

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use super::batch::{Batch, Chunks, Cursor, read_batch};
 use super::bitmap::Bitmap;
@@ -256,14 +256,21 @@ impl BitmapCleaner {
     }
 }
 
-/// Durably merges the peer's bitmaps into the local ones. Replicas with different IDs are marked fully dirty. They get a
-/// new common ID, because a third replica may have the old one.
+/// Durably merges the peer's bitmaps into the local ones. Replicas with different IDs are marked fully dirty, and so are those
+/// of which one has gone back in time. They get a new common ID, because a third replica may have the old one.
 fn merge_bitmaps(stores: &[Store], theirs: &[ReplicaBitmap]) -> io::Result<Vec<Identity>> {
     let mut copies = Vec::new();
     for ReplicaBitmap { copy, marks } in theirs {
         let store = stores.get(usize::from(copy.disk)).and_then(Store::marks);
         let Some(ours) = store else { continue };
-        let is_same = ours.copy().id == copy.id;
+        let is_in_step = ours.points().are_in_step(copy.points.unwrap_or_default());
+        if ours.copy().id == copy.id && !is_in_step {
+            tracing::warn!(
+                bitmap = %ours.path().display(),
+                "one disk replica is older than both nodes have recorded, as after a return to a snapshot; only a full resync can make them equal"
+            );
+        }
+        let is_same = ours.copy().id == copy.id && is_in_step;
         if !is_same {
             let id = renew(ours.copy().id);
             let is_consistent = true;
@@ -272,9 +279,13 @@ fn merge_bitmaps(stores: &[Store], theirs: &[ReplicaBitmap]) -> io::Result<Vec<I
         }
         let theirs = is_same.then_some(&marks[..]);
         ours.add(theirs).map_err(io::Error::other)?;
+        let points =
+            (copy.points).map(|theirs| ours.points().for_resync(theirs, SystemTime::now()));
+        (ours.begin_points(points.unwrap_or_default())).map_err(io::Error::other)?;
         ours.send();
         copies.push(Identity {
             id: ours.copy().id,
+            points,
             ..*copy
         });
     }

@@ -8,7 +8,7 @@ use crate::disk::{DiskReplicas, Storage};
 use crate::guest::dirty::Purpose;
 use crate::guest::{Devices, Memory, Network};
 use crate::limits::TEST_RESTORE_BACKOFF;
-use crate::link::LinkError;
+use crate::link::{Link, LinkError};
 use crate::support::fault::{Fault, is_injected};
 use crate::support::report::{self, Cause};
 use crate::wire::compare::{decode_count, decode_unmatched};
@@ -41,6 +41,9 @@ impl<P: Ports> Primary<P> {
         self.peer.send_changes(&self.guest, gets_all_writes);
         if gets_all_writes {
             self.peer.send_addresses(engine, self.guest.generation());
+        }
+        if (self.initial_sync.as_ref()).map_or(gets_all_writes, InitialSync::has_begun_disks) {
+            self.peer.send_sync_points(engine, &self.guest);
         }
         Ok(())
     }
@@ -136,6 +139,7 @@ impl<P: Ports> Primary<P> {
     }
 
     fn handle_frames(&mut self, engine: &mut Engine<P>) -> Result<(), LinkError> {
+        let protocol = self.peer.link().map_or(0, Link::protocol);
         while let Some(frame) = self.peer.next_frame()? {
             let (header, generation) = (frame.header, self.guest.generation());
             let is_acked =
@@ -168,7 +172,8 @@ impl<P: Ports> Primary<P> {
                     (self.comparison).handle_unmatched(engine.now(), &header, unmatched)?;
                 }
                 FrameKind::DiskMarks => {
-                    let awaited = self.initial_sync.as_mut().zip(decode_marks(frame.payload));
+                    let marked = decode_marks(frame.payload, protocol);
+                    let awaited = self.initial_sync.as_mut().zip(marked);
                     let is_added = awaited.is_some_and(|(sync, marked)| {
                         sync.add_dirty_bitmap(self.guest.disks(), marked)
                     });
@@ -187,6 +192,9 @@ impl<P: Ports> Primary<P> {
                     require(is_expected, "that key is invalid or repeated")?;
                 }
                 FrameKind::ReadDigests => self.capture.note_read(header.epoch, frame.payload),
+                FrameKind::SyncPoint if frame.payload.len() == 1 => {
+                    (self.guest.disks()).note_point_answer(frame.payload[0], header.epoch);
+                }
                 FrameKind::DiskCopied => self.guest.disks().confirm(),
                 FrameKind::TrialResult => {
                     let result = TrialResult::from_payload(frame.payload)?;

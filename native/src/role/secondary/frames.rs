@@ -89,6 +89,7 @@ impl<P: Ports> Secondary<P> {
         else {
             return Ok(false);
         };
+        let protocol = link.protocol();
         let Some(frame) = link.reader.next()? else {
             return Ok(false);
         };
@@ -170,14 +171,16 @@ impl<P: Ports> Secondary<P> {
                 self.begin_initial_sync(engine, &header, primary)?;
             }
             FrameKind::DiskBegin if self.replica.state == ReplicaState::Receiving => {
-                let copies = decode_copies(frame.payload).ok_or(LinkError::unexpected(
-                    FrameKind::DiskBegin,
-                    "its list of disks is truncated",
-                ))?;
+                let copies = decode_copies(frame.payload, protocol).ok_or(
+                    LinkError::unexpected(FrameKind::DiskBegin, "its list of disks is truncated"),
+                )?;
                 self.guest.disks().receive(copies);
             }
             FrameKind::DiskCopy if self.replica.state == ReplicaState::Receiving => {
                 self.disks.handle_copy(self.guest.disks(), frame.payload)?;
+            }
+            FrameKind::SyncPoint if frame.payload.len() == 1 => {
+                (self.guest.disks()).accept_point(frame.payload[0], header.epoch);
             }
             FrameKind::DiskChanges if self.replica.is_complete() => {
                 import_changes(self.guest.disks(), &header, frame.payload)?;

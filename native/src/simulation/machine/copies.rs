@@ -1,18 +1,18 @@
-//! The simulated replicated disk: contents, dirty bitmap and resync.
+//! The simulated replicated disk: contents, dirty bitmap, sync points and resync. A crash may return it to a snapshot.
 
 use std::cell::RefMut;
 use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use uuid::Uuid;
 
 use super::disks::{BLOCK_BYTES, BLOCKS, DISK_BYTES, DISKS, SimulatedDisks, put};
 use crate::disk::{
-    DiskRead, DiskReplicas, Extents, Identity, ReadDone, ReplicaBitmap, Rest, Storage, Stored,
-    WritebackError, Writes,
+    DiskRead, DiskReplicas, Extents, Identity, PointExchange, ReadDone, ReplicaBitmap, Rest,
+    Storage, Stored, SyncPoints, WritebackError, Writes,
 };
 use crate::simulation::invariant::Invariant;
 use crate::support::fault::{Fault, is_injected};
@@ -29,6 +29,38 @@ pub(in super::super) struct DiskCopy {
     marks: Marks,
     name: u128,
     pub(in super::super) is_consistent: bool,
+    exchange: PointExchange,
+    snapshot: Option<Box<Self>>,
+}
+
+impl DiskCopy {
+    /// What a crash would leave.
+    fn durable(&self) -> Self {
+        Self {
+            marks: self.marked(),
+            exchange: PointExchange::new(self.exchange.recorded()),
+            snapshot: None,
+            ..*self
+        }
+    }
+
+    pub(in super::super) fn crash(&mut self, returns_to_snapshot: bool) {
+        let snapshot = self.snapshot.take().filter(|_| returns_to_snapshot);
+        *self = snapshot.map_or_else(|| self.durable(), |snapshot| *snapshot);
+    }
+
+    fn marked(&self) -> Marks {
+        let is_retained = |block| self.exchange.retained().any(|bits| bits.contains(block));
+        std::array::from_fn(|block| self.marks[block] || is_retained(block))
+    }
+
+    fn clear(&mut self, blocks: Range<usize>) {
+        for block in blocks {
+            if std::mem::take(&mut self.marks[block]) {
+                self.exchange.retain_range(block..block + 1, BLOCKS);
+            }
+        }
+    }
 }
 
 impl Default for DiskCopy {
@@ -38,12 +70,14 @@ impl Default for DiskCopy {
             marks: [true; BLOCKS],
             name: 0,
             is_consistent: true,
+            exchange: PointExchange::default(),
+            snapshot: None,
         }
     }
 }
 
 enum Item {
-    Become(u128),
+    Become(Identity),
     Parts(Writes),
     Epoch(u64, Arc<Writes>),
 }
@@ -84,12 +118,12 @@ impl SimulatedDisks {
         self.world.copies[self.node].borrow_mut()
     }
 
-    /// Sets the dirty bits, then writes. A resync target sets none, because the source tracks them.
+    /// Sets the dirty bits, then writes.
     pub(super) fn write_copy(&self, written: &Extents, reaches: impl Fn(&Range<u64>) -> bool) {
         let copy = &mut *self.copy();
         for (range, _) in written.iter() {
             for block in blocks(&range) {
-                copy.marks[block] |= copy.is_consistent && !is_injected(Fault::SkipDirtyBitmap);
+                copy.marks[block] |= !is_injected(Fault::SkipDirtyBitmap);
                 if let Some(sending) = &mut self.copying.borrow_mut().sending {
                     sending.unsent_bytes[block] = true;
                 }
@@ -100,15 +134,22 @@ impl SimulatedDisks {
 
     fn store(&self, item: &Item) {
         match item {
-            Item::Become(name) => {
+            Item::Become(source) => {
                 let copy = &mut *self.copy();
-                (copy.name, copy.is_consistent, copy.marks) = (*name, false, [false; BLOCKS]);
+                copy.name = source.id.as_u128();
+                (copy.is_consistent, copy.marks) = (false, [false; BLOCKS]);
+                let point = source.points.unwrap_or_default().own;
+                copy.exchange = PointExchange::at_resync(SyncPoints::shared(point));
             }
-            Item::Parts(parts) => self.write_parts(parts),
+            Item::Parts(parts) => {
+                self.write_parts(parts);
+                self.copy().clear(0..BLOCKS);
+            }
             Item::Epoch(_, writes) => {
                 {
                     let copy = &mut *self.copy();
-                    (copy.is_consistent, copy.marks) = (true, [false; BLOCKS]);
+                    copy.is_consistent = true;
+                    copy.clear(0..BLOCKS);
                 }
                 self.write_parts(writes);
             }
@@ -147,14 +188,18 @@ impl SimulatedDisks {
     }
 
     /// Merges the dirty bitmaps of both hosts. This is a separate step to simulate its latency.
-    fn merge_bitmaps(&self) -> Option<u128> {
+    fn merge_bitmaps(&self) -> Option<Identity> {
         let theirs = {
             let copying = &mut *self.copying.borrow_mut();
             let sending = copying.sending.as_mut()?;
             sending.theirs.take()?
         };
         let copy = &mut *self.copy();
-        if copy.name == 0 || copy.name != theirs.copy.id.as_u128() {
+        let ours = copy.exchange.recorded();
+        let is_in_step = ours.are_in_step(theirs.copy.points.unwrap_or_default())
+            || is_injected(Fault::IgnoreSyncPoints);
+        copy.marks = copy.marked();
+        if copy.name == 0 || copy.name != theirs.copy.id.as_u128() || !is_in_step {
             copy.name = self.world.with_rng(|rng| rng.u128(1..));
             copy.marks = [true; BLOCKS];
         } else {
@@ -165,7 +210,14 @@ impl SimulatedDisks {
         if let Some(sending) = &mut self.copying.borrow_mut().sending {
             (sending.begun, sending.unsent_bytes) = (true, copy.marks);
         }
-        Some(copy.name)
+        let now = UNIX_EPOCH + self.world.elapsed();
+        let points = (theirs.copy.points).map(|theirs| ours.for_resync(theirs, now));
+        copy.exchange = PointExchange::at_resync(points.unwrap_or_default());
+        Some(Identity {
+            id: Uuid::from_u128(copy.name),
+            points,
+            ..theirs.copy
+        })
     }
 
     /// Reads a random number of pending blocks: at least `least`, if that many remain.
@@ -205,8 +257,9 @@ impl DiskReplicas for SimulatedDisks {
             copy: Identity {
                 disk: 1,
                 id: Uuid::from_u128(copy.name),
+                points: Some(copy.exchange.recorded()),
             },
-            marks: copy.marks.map(u8::from).to_vec(),
+            marks: copy.marked().map(u8::from).to_vec(),
         }]
     }
 
@@ -221,8 +274,7 @@ impl DiskReplicas for SimulatedDisks {
     }
 
     fn begun(&self) -> Option<Vec<Identity>> {
-        let id = Uuid::from_u128(self.merge_bitmaps()?);
-        Some(vec![Identity { disk: 1, id }])
+        Some(vec![self.merge_bitmaps()?])
     }
 
     fn next(&self) -> Option<Arc<Writes>> {
@@ -280,7 +332,7 @@ impl DiskReplicas for SimulatedDisks {
             let mut later = read.chain(&sending.unconfirmed);
             let is_sent_again = later.any(|blocks| blocks.contains(&block));
             if !sending.unsent_bytes[block] && !is_sent_again {
-                self.copy().marks[block] = false;
+                self.copy().clear(block..block + 1);
             }
         }
     }
@@ -290,7 +342,7 @@ impl DiskReplicas for SimulatedDisks {
     }
 
     fn mark_clean(&self) {
-        self.copy().marks = [false; BLOCKS];
+        self.copy().clear(0..BLOCKS);
         let copies = || self.world.copies.iter().enumerate();
         let ours = self.copy().bytes;
         if !copies().any(|(node, copy)| node != self.node && copy.borrow().bytes == ours) {
@@ -301,8 +353,32 @@ impl DiskReplicas for SimulatedDisks {
         }
     }
 
+    fn advance_points(&self) -> bool {
+        (self.copy().exchange).advance(UNIX_EPOCH + self.world.elapsed())
+    }
+
+    /// Also lets a recording end, and takes the snapshots.
+    fn take_unsent_point(&self) -> Option<(u8, u64)> {
+        let copy = &mut *self.copy();
+        if copy.exchange.recording().is_some() && self.world.one_in(2) {
+            copy.exchange.end_recording(!self.world.one_in(16));
+        }
+        if copy.snapshot.is_none() && self.world.one_in(8) {
+            copy.snapshot = Some(Box::new(copy.durable()));
+        }
+        Some((1, copy.exchange.take_unsent()?))
+    }
+
+    fn note_point_answer(&self, _disk: u8, point: u64) {
+        self.copy().exchange.note_answer(point);
+    }
+
+    fn accept_point(&self, _disk: u8, point: u64) {
+        self.copy().exchange.accept(point);
+    }
+
     fn receive(&self, copies: Vec<Identity>) {
-        let become_ = copies.iter().map(|copy| Item::Become(copy.id.as_u128()));
+        let become_ = copies.into_iter().map(Item::Become);
         self.copying.borrow_mut().queue.extend(become_);
     }
 

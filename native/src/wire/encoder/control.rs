@@ -83,6 +83,8 @@ pub enum ControlKind {
     ReadRequest,
     /// See [`FrameKind::ReadDigests`].
     ReadDigests,
+    /// See [`FrameKind::SyncPoint`].
+    SyncPoint,
 }
 
 impl ControlKind {
@@ -127,6 +129,7 @@ impl ControlKind {
             Self::ReferenceKey => FrameKind::ReferenceKey,
             Self::ReadRequest => FrameKind::ReadRequest,
             Self::ReadDigests => FrameKind::ReadDigests,
+            Self::SyncPoint => FrameKind::SyncPoint,
         }
     }
 }

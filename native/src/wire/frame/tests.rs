@@ -26,7 +26,7 @@ fn header_round_trips_for_every_kind() {
         .filter(|&n| n != 11)
         .chain(43..=48)
         .chain(50..=53)
-        .chain(60..=66);
+        .chain(60..=67);
     assert_eq!(numbers, wanted.collect::<Vec<_>>());
 }
 

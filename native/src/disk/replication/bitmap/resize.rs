@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use fixedbitset::FixedBitSet;
 
 use super::{Bitmap, BitmapError, chunk_bytes, chunks, encode_bits, of_path};
-use crate::disk::replication::bitmap_file::{Header, PAGE_BITS, encode_header, page_of};
+use crate::disk::replication::bitmap_file::{Header, encode_file};
 use crate::sys::durable_file;
 
 impl Bitmap {
@@ -43,10 +43,7 @@ impl Bitmap {
         let durable = self.lock().durable.clone();
         let durable = grid.bits(&durable);
         let next = Header { bytes, ..*header };
-        let mut contents = encode_header(next).to_vec();
-        for page in 0..durable.len().div_ceil(PAGE_BITS) {
-            contents.extend(page_of(&durable, page));
-        }
+        let contents = encode_file(next, &durable, self.points());
         let file = durable_file::rename_into_place(&self.path, &contents);
         let file = file.map_err(|source| of_path(&self.path, source))?;
         if let Err(error) = durable_file::sync_folder_of(&self.path) {
@@ -58,6 +55,7 @@ impl Bitmap {
         (state.wanted, state.durable) = (grid.bits(&state.wanted), durable);
         let dirty = grid.bits(state.marks.dirty());
         state.marks.replace(dirty, |run| grid.run(run));
+        state.exchange.convert(|bits| grid.bits(bits));
         self.bytes.store(bytes, Ordering::SeqCst);
         Ok(())
     }

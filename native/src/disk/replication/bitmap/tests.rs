@@ -78,7 +78,7 @@ proptest! {
             prop_assert!(marked.is_subset(&bitmap.marked()));
         }
         let mut torn = fs::read(&path).expect("read");
-        for (page, old) in torn.chunks_mut(PAGE_BYTES).zip(before.chunks(PAGE_BYTES)) {
+        for (page, old) in torn.chunks_exact_mut(PAGE_BYTES).zip(before.chunks(PAGE_BYTES)) {
             page[cut * SECTOR_BYTES..].copy_from_slice(&old[cut * SECTOR_BYTES..]);
         }
         fs::write(&path, torn).expect("write");
@@ -123,7 +123,7 @@ fn corrupt_file_is_ignored() {
     assert!(other_size.expect("load the bitmap").is_none());
     let whole = fs::read(&path).expect("read");
     let zeroes = vec![0; whole.len()];
-    for damaged in [&whole[..whole.len() - 1], &whole[..100], &zeroes] {
+    for damaged in [&whole[..4 * PAGE_BYTES - 1], &whole[..100], &zeroes] {
         fs::write(&path, damaged).expect("write");
         assert!(find().is_none());
     }
@@ -136,7 +136,7 @@ fn corrupt_file_is_ignored() {
 }
 
 #[test]
-fn resync_target_records_no_dirty_bits() {
+fn resync_target_without_sync_points_records_no_dirty_bits() {
     let folder = tempfile::tempdir().expect("create or locate the directory");
     let (path, bitmap) = empty(&folder);
     let [arriving, whole] = [false, true].map(|is_consistent| DiskReplicaState {
@@ -317,4 +317,27 @@ fn invalidated_bitmap_declares_its_disk_inconsistent() {
     );
     let state = crate::disk::PreviousState::read(&path, &known);
     assert_eq!(state, crate::disk::PreviousState::Inconsistent);
+}
+
+#[test]
+fn sync_points_have_the_layout_that_the_agent_reads() {
+    let folder = tempfile::tempdir().expect("create a directory");
+    let (path, bitmap) = empty(&folder);
+    let points = SyncPoints {
+        own: 265,
+        common: 8,
+    };
+    bitmap.begin_points(points).expect("write");
+    let mut file = fs::read(&path).expect("read");
+    assert_eq!(
+        file[4 * PAGE_BYTES..][..24],
+        *b"KEMARIsp\x09\x01\0\0\0\0\0\0\x08\0\0\0\0\0\0\0"
+    );
+    assert_eq!(
+        (file.len(), found(&path).points()),
+        (4 * PAGE_BYTES + 32, points)
+    );
+    file[4 * PAGE_BYTES + 8] ^= 1;
+    fs::write(&path, file).expect("write");
+    assert_eq!(found(&path).points(), SyncPoints::default());
 }

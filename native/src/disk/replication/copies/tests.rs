@@ -1,3 +1,5 @@
+mod rollback;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -159,7 +161,21 @@ fn resync(from: &Host, to: &Host, epoch: u64) -> u64 {
     from.disks.hold();
     from.disks.end_sending();
     commit(from, to, epoch);
+    exchange_points(from, to, 2);
     sent
+}
+
+/// Exchanges at most `most` sync points, and saves the bitmaps.
+fn exchange_points(from: &Host, to: &Host, most: usize) {
+    for _ in (0..most).take_while(|_| from.disks.advance_points()) {
+        let (disk, point) = until(|| from.disks.take_unsent_point());
+        to.disks.accept_point(disk, point);
+        let (disk, point) = until(|| to.disks.take_unsent_point());
+        from.disks.note_point_answer(disk, point);
+    }
+    for host in [from, to] {
+        host.marks[0].save_cleared().expect("write");
+    }
 }
 
 /// Commits an epoch on both hosts.
@@ -319,7 +335,7 @@ fn inconsistent_replica_cannot_be_opened() {
     let marked = &other.disks.marks()[0];
     assert!(
         marked.marks.iter().all(|byte| *byte == 0),
-        "only the resync source keeps dirty bits"
+        "the resync source has merged the dirty bits"
     );
 }
 

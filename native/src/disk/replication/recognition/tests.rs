@@ -7,6 +7,7 @@ use super::*;
 use crate::disk::replication::lineage::are_related;
 use crate::disk::replication::overwrite::admit;
 use crate::disk::{DiskReplicaState, Location};
+use crate::disk::{Identity, WritebackError};
 
 const BYTES: usize = 1 << 21;
 
@@ -49,12 +50,24 @@ impl Target {
 
     fn admits(&self, image: &str, source: Uuid) -> bool {
         let store = self.store(image);
-        admit(&store, &self.bitmap(&store), source).expect("read")
+        is_admitted(&store, &self.bitmap(&store), source)
     }
 
     fn open(&self, image: &str) -> File {
         let file = File::options().write(true).open(self.path(image));
         file.expect("open the image")
+    }
+}
+
+fn is_admitted(store: &Store, marks: &Bitmap, id: Uuid) -> bool {
+    let source = Identity {
+        disk: 0,
+        id,
+        points: None,
+    };
+    match admit([(store, marks, &source)].into_iter()) {
+        Err(WritebackError::Foreign { .. }) => false,
+        other => other.map(|()| true).expect("read"),
     }
 }
 
@@ -219,7 +232,7 @@ fn unknown_nvram_file_is_saved_before_it_is_admitted() {
     let id = target.id("copy");
     for _ in 0..2 {
         let store = target.store("other").expendable();
-        assert!(admit(&store, &target.bitmap(&store), id).expect("read"));
+        assert!(is_admitted(&store, &target.bitmap(&store), id));
     }
     let saved = fs::read(target.path("other.before-kemari.1"));
     assert!(saved.expect("read") == vec![2; BYTES]);

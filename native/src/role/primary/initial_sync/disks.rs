@@ -12,6 +12,11 @@ use crate::wire::ControlKind;
 use crate::wire::disk_copies::encode_copies;
 
 impl InitialSync {
+    /// Whether `DiskBegin` has been sent.
+    pub fn has_begun_disks(&self) -> bool {
+        self.has_begun_disks
+    }
+
     /// Whether the amount of disk data that was pending at the start of the round has been sent.
     pub(super) fn has_copied(&self) -> bool {
         self.disk_pending == 0 || self.copied - self.began.copied >= self.began.disk_pending
@@ -87,6 +92,7 @@ impl InitialSync {
             ));
         }
         if let Some(copies) = disks.begun() {
+            self.has_begun_disks = true;
             let payload = encode_copies(&copies);
             parts
                 .peer

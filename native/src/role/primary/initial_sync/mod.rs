@@ -55,6 +55,8 @@ pub struct InitialSync {
     is_admitted: bool,
     /// Dirty bitmaps of the secondary's disks, collected until there is one for each replicated disk.
     marked: Vec<ReplicaBitmap>,
+    /// `DiskBegin` has been sent.
+    has_begun_disks: bool,
     /// Disk bytes still to send.
     disk_pending: u64,
     /// Peak number of disk bytes still to send.
@@ -114,6 +116,7 @@ impl InitialSync {
             is_tracked: false,
             is_admitted,
             marked: Vec::new(),
+            has_begun_disks: false,
             disk_pending: 0,
             disk_total_bytes: 0,
             copied: 0,

@@ -11,6 +11,7 @@ mod dial;
 mod dial_errors;
 mod probe;
 mod reconnect;
+mod sync_points;
 mod transfer;
 
 use std::time::{Duration, Instant};
@@ -79,6 +80,7 @@ pub struct Peer<P: Ports> {
     /// The revision of the change record that has been sent on the current link.
     changes_sent: u64,
     addresses_sent: Option<SentAddresses>,
+    next_sync_point: Instant,
 }
 
 impl<P: Ports> Peer<P> {
@@ -103,6 +105,7 @@ impl<P: Ports> Peer<P> {
             dial_errors: DialErrors::default(),
             changes_sent: 0,
             addresses_sent: None,
+            next_sync_point: now,
         }
     }
 
