@@ -238,6 +238,7 @@ test('the node attributes and the fencing constraint keep their names', () => {
     replaced: 'kemari-replaced-vm1',
     settings: 'kemari-settings-vm1',
     silent_link: 'kemari-silent-vm1',
+    sync_points: 'kemari-points-vm1',
     thaw: 'kemari-thaw-vm1',
     tie_break: 'kemari.tie-break',
     witness: 'kemari-witness-vm1',

@@ -62,6 +62,8 @@ export const NODE_ATTRIBUTES = {
   },
   /** A replaced disk that waits for the operator's choice. */
   replaced: { name: 'kemari-replaced-RESOURCE', write: 'private', lifetime: 'node', is_restored: true },
+  /** The sync points of the node's disks, while it has neither the guest nor a replica. See `state/sync-points.ts`. */
+  sync_points: { name: 'kemari-points-RESOURCE', write: 'private', lifetime: 'node', is_restored: true },
   /** The state of each guest interface. */
   network: { name: 'kemari-network-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
   /** The seconds by which a secondary's clock is ahead of the primary's. Absent while the clocks agree. */

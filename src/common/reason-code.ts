@@ -5,6 +5,7 @@ export const reasonCodes = [
   // The engine sets these. See native/src/support/report.rs.
   'no-space',
   'foreign-disk',
+  'newer-disk',
   'storage-differs',
   'ceph-blocklist',
   'peer-unreachable',

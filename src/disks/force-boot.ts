@@ -6,6 +6,7 @@ import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { isStoreName } from '../common/store-summary.js';
 import { inspectDiskReplicas } from '../config/replicated-disks.js';
+import { findRollback } from '../fencing/promotion/rollback.js';
 import { raiseAdminEpoch } from '../pacemaker/admin-epoch.js';
 import type { ClusterView } from '../pacemaker/cluster-view.js';
 import { nodesWithoutAgent } from '../pacemaker/missing-agent.js';
@@ -16,7 +17,7 @@ import { findReplacedDisk } from '../state/disk-lineage.js';
 import { DurableStore, initialState, type DurableState } from '../state/durable-state.js';
 import { readForcedBoot, writeForcedBoot } from '../state/forced-boot.js';
 import { isRestoreIncomplete } from '../state/restore-marker.js';
-import { candidateAttribute } from '../supervisor/boot/attributes.js';
+import { candidateAttribute, syncPointsAttribute } from '../supervisor/boot/attributes.js';
 import { decideForceBoot, type ForceEvidence } from '../supervisor/boot/decide-force-boot.js';
 import { askSupervisor, supervisorStatus } from '../supervisor/client/client.js';
 import { journalAttribute } from '../supervisor/journal/attributes.js';
@@ -72,10 +73,12 @@ async function collectEvidence(vm: ConfiguredVm): Promise<ForceEvidence> {
     stored?.journal !== undefined ||
     (has_shared && (values.failover_journal_mib > 0 || (await journalAttribute.query(resource)).size > 0));
   const cluster = await clusterView(resource, me, limits.cluster_tool_ms, [...peer_disks.keys()]);
+  const durable = stored ?? initialState(vm.vm.uuid, await inspectDiskReplicas(vm.vm, replicated));
+  const points = await syncPointsAttribute.query(resource);
   return {
     resource,
     me,
-    durable: stored ?? initialState(vm.vm.uuid, await inspectDiskReplicas(vm.vm, replicated)),
+    durable,
     peer_disks,
     candidates: await candidateAttribute.query(resource),
     local: await localInstance(vm),
@@ -84,6 +87,7 @@ async function collectEvidence(vm: ConfiguredVm): Promise<ForceEvidence> {
       (await hasInconsistentDisk(paths)) ||
       (await inconsistentNodes(vm)).has(me),
     is_replaced: (await findReplacedDisk(paths)) !== undefined,
+    is_behind: findRollback({ me, durable, peer_disks, points })?.behind === me,
     has_replicated: replicated.size > 0,
     has_shared,
     journal_path: hasJournal ? paths.journal : undefined,

@@ -14,6 +14,8 @@ const HAS_CONTENT_OFFSET = 14;
 const ID_RANGE = [16, 32] as const;
 const CLOSED_MTIME_OFFSET = 48;
 const READ_BYTES = 64;
+const POINTS_MAGIC = 'KEMARIsp';
+const POINTS_BYTES = 32;
 
 /** A bitmap file with these contents makes the engine treat the disk as inconsistent. */
 export const INVALIDATED = 'KEMARI invalidated\n';
@@ -64,6 +66,22 @@ export async function closedMtime(paths: ResourcePaths, disk: string): Promise<b
 /** The upper half of the replica ID. The engine changes it if the disk was replaced or modified; see recognition.rs. */
 export async function lineageOf(paths: ResourcePaths, disk: string): Promise<string | undefined> {
   return replicaIdOf(await readHeader(paths, disk))?.slice(0, 16);
+}
+
+/** The sync points at the end of the file. Releases up to 0.7.0 write none. */
+export async function readBitmapPoints(
+  paths: ResourcePaths,
+  disk: string,
+): Promise<{ readonly own: number; readonly common: number } | undefined> {
+  const file = await open(bitmapPath(paths, disk));
+  try {
+    const position = Math.max((await file.stat()).size - POINTS_BYTES, 0);
+    const { buffer } = await file.read({ buffer: Buffer.alloc(POINTS_BYTES), position });
+    if (!buffer.toString('latin1').startsWith(POINTS_MAGIC)) return undefined;
+    return { own: Number(buffer.readBigUInt64LE(8)), common: Number(buffer.readBigUInt64LE(16)) };
+  } finally {
+    await file.close();
+  }
 }
 
 /** Declares the disk inconsistent until a resync completes. */

@@ -1,8 +1,9 @@
 // DISK.lineage: which disk held the guest's data when this node last had the guest or its replica. A generation does not
 // show that the operator has since put a stale copy or another image in its place.
-import { readFile } from 'node:fs/promises';
+import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { removeDurably, writeDurably } from '../common/durable-file.js';
+import { systemCodeOf } from '../common/error.js';
 import { isStoreName } from '../common/store-summary.js';
 import type { ResourcePaths } from '../common/paths.js';
 import { BITMAP_SUFFIX, disksWithFile, lineageOf, lineagePath } from './bitmap-file.js';
@@ -11,6 +12,14 @@ import { DurableStore } from './durable-state.js';
 /** The generation of the records. It has its own file, because release 0.4.0 compares the whole of DISK.lineage. */
 function generationPath({ state_dir }: ResourcePaths): string {
   return join(state_dir, 'lineage-generation');
+}
+
+/** When `recordLineages` last ran, in milliseconds since 1970. Returns 0 if it never has. */
+export async function lineageRecordedAt(paths: ResourcePaths): Promise<number> {
+  const found = await stat(generationPath(paths)).catch((error: unknown) => {
+    if (systemCodeOf(error) !== 'ENOENT') throw error;
+  });
+  return Math.floor(found?.mtimeMs ?? 0);
 }
 
 interface Lineage {

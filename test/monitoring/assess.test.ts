@@ -272,6 +272,11 @@ const REMEDIES: Record<ReasonCode, readonly [condition: keyof typeof REPORTS, no
       ':n2',
       /^check the disk paths on both nodes; if they are right, run on n2: kemari invalidate vm1$/,
     ],
+    'newer-disk': [
+      'unprotected',
+      ':n2',
+      /^to return to the copy on n2, .* run on n2: kemari invalidate vm1$/,
+    ],
     'storage-differs': ['unprotected', ':n2', /Local disks without disk_mode/],
     'ceph-blocklist': ['unready', '', /^run ceph auth caps .* mon 'profile rbd'/],
     'peer-unreachable': ['unprotected', ':n2', /TCP port in the firewall of n2;/],

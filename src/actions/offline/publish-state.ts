@@ -23,6 +23,7 @@ import { locateStores } from '../../config/device-store.js';
 import { summarizeStore } from '../../config/store-file.js';
 import { readVm } from '../../config/read-config.js';
 import { publishStoredClaim } from '../../ownership/claim.js';
+import { syncPointsAttribute } from '../../supervisor/boot/attributes.js';
 import { BANNED } from '../../supervisor/model/score-attribute.js';
 import { decideScore } from '../../fencing/promotion/score.js';
 import { formatNodeState, parseNodeState, type NodeState } from '../../state/attribute.js';
@@ -32,6 +33,7 @@ import { initialState, type DurableState } from '../../state/durable-state.js';
 import { isNew } from '../../state/durable-transition.js';
 import { isForced, readForcedBoot } from '../../state/forced-boot.js';
 import { readVotingNodes, withoutVotingNodes } from '../../state/voting-nodes.js';
+import { readSyncPoints } from '../../state/sync-points.js';
 import { findOrphans } from '../orphans.js';
 import { wasStarted } from '../context.js';
 import { nodeOf } from '../node.js';
@@ -87,6 +89,8 @@ async function publish(
   if (isRestoreIncomplete(paths) || (await hasInconsistentDisk(paths).catch(() => true)))
     await setPrivateAttribute(attributeName('inconsistency', paths.resource), node, 'true');
   else await deletePrivateAttribute(attributeName('inconsistency', paths.resource), node);
+  // So does this, because a peer takes a node state without points as a node that has none.
+  await syncPointsAttribute.publish(paths.resource, node, await readSyncPoints(paths));
   await setPrivateAttribute(
     attributeName('node_state', paths.resource),
     node,

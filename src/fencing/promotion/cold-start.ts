@@ -68,6 +68,8 @@ function whyDataMayBeLost(evidence: NodeEvidence, resource: string): string | un
       durable.sync === 'none' ? 'start it there first' : 'save both copies, then run kemari force-boot there';
     return `the local disks are blank, and ${others.join(' and ')} may have the guest's data: ${remedy}`;
   }
+  if (boot?.rollback && (boot.rollback.behind === me || boot.rollback.needs_choice))
+    return `${boot.rollback.behind} has gone back in time, as after a return to a snapshot: see kemari status ${resource}`;
   if (boot?.replaced_disk !== undefined)
     return `${boot.replaced_disk} on ${me} was replaced or modified outside Kemari: see kemari status ${resource}`;
   if (boot?.replaced_peer)

@@ -1,5 +1,6 @@
 import type { EngineStatus } from '../../engine/messages.js';
 import type { StoreEvidence } from './device-stores.js';
+import type { Rollback } from './rollback.js';
 
 /** The facts about a cold boot that generations do not cover. */
 export interface BootEvidence {
@@ -15,6 +16,8 @@ export interface BootEvidence {
   readonly replaced_disk?: string | undefined;
   /** Such a disk on a peer, while this node's copy is intact. */
   readonly replaced_peer?: { readonly node: string; readonly disk: string } | undefined;
+  /** This node or a peer has returned from a snapshot. */
+  readonly rollback?: Rollback | undefined;
   /** A VM in boot_after that is not up. */
   readonly awaited_vm?: string | undefined;
 }

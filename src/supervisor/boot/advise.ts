@@ -16,13 +16,17 @@ import {
 } from './decide-first-start.js';
 
 export interface AdviceEvidence
-  extends FirstStartEvidence, Pick<BootEvidence, 'replaced_disk' | 'replaced_peer' | 'awaited_vm'> {
+  extends
+    FirstStartEvidence,
+    Pick<BootEvidence, 'replaced_disk' | 'replaced_peer' | 'rollback' | 'awaited_vm'> {
   readonly resource: string;
   readonly durable: DurableState;
   /** This node offers a cold boot. */
   readonly may_boot: boolean;
   /** A local disk is inconsistent. */
   readonly is_inconsistent: boolean;
+  /** The VM has replicated disks. */
+  readonly has_copies?: boolean;
   /** See `Rejoin`. */
   readonly kept_from: string | undefined;
   /** This node's sync address, if the host lacks it. */
@@ -33,16 +37,16 @@ export interface AdviceEvidence
 export function advise(evidence: AdviceEvidence): Advice | undefined {
   const { resource, me, durable, peer_disks, kept_from } = evidence;
   if (kept_from !== undefined) {
-    const clone = `${resource}-clone`;
     return {
       reason: `${me} keeps its disks, because they may have writes that the force-booted copy on ${kept_from} lacks`,
-      next_step: `save what you need from them; then, to discard them, run on ${me}: pcs resource ban ${clone} ${me} && crm_resource --wait && kemari invalidate ${resource} && pcs resource clear ${clone} ${me}`,
+      next_step: discardDisks(evidence),
     };
   }
   const [holder, held] =
     [...peer_disks].find(([, one]) => one?.role === 'primary' || one?.role === 'replica') ?? [];
   if (held) {
-    if (eraOf(held.generation) >= eraOf(durable.generation)) return adviseOnAddress(evidence);
+    if (eraOf(held.generation) >= eraOf(durable.generation))
+      return adviseOnOlderPrimary(evidence) ?? adviseOnAddress(evidence);
     return {
       reason: `split brain: ${holder} has booted the guest without the force-booted disks of ${me}`,
       next_step: 'choose one copy: see "Split brain" in docs/troubleshooting.md',
@@ -55,7 +59,44 @@ export function advise(evidence: AdviceEvidence): Advice | undefined {
       reason: `${resource} boots after ${awaited_vm}, which is not up`,
       next_step: `kemari status ${awaited_vm}; or, to boot without it: pcs resource update ${resource} boot_after=`,
     };
-  return rivalsOf(evidence).length > 0 ? adviseChoice(evidence) : adviseOnState(evidence);
+  if (rivalsOf(evidence).length > 0) return adviseChoice(evidence);
+  return adviseOnRollback(evidence) ?? adviseOnState(evidence);
+}
+
+function discardDisks({ resource, me }: AdviceEvidence): string {
+  const clone = `${resource}-clone`;
+  return `save what you need from them; then, to discard them, run on ${me}: pcs resource ban ${clone} ${me} && crm_resource --wait && kemari invalidate ${resource} && pcs resource clear ${clone} ${me}`;
+}
+
+/** A node that has booted alone from a snapshot may use a generation that the local engine refuses for good. */
+function adviseOnOlderPrimary(evidence: AdviceEvidence): Advice | undefined {
+  const { resource, me, durable, peer_disks, has_copies } = evidence;
+  const [primary] =
+    [...peer_disks].find(
+      ([, one]) =>
+        one?.role === 'primary' && one.sync === 'solo' && one.generation <= durable.outdated_through,
+    ) ?? [];
+  if (primary === undefined) return undefined;
+  const cause = `${primary} has booted the guest from an earlier state, as after a return to a snapshot`;
+  return has_copies
+    ? { reason: `${me} keeps its disks, because ${cause}`, next_step: discardDisks(evidence) }
+    : {
+        reason: `${me} takes no replica, because ${cause}`,
+        next_step: `reboot the guest: pcs resource disable ${resource} --wait && pcs resource enable ${resource}`,
+      };
+}
+
+function adviseOnRollback({ resource, me, rollback }: AdviceEvidence): Advice | undefined {
+  if (!rollback || (rollback.behind !== me && !rollback.needs_choice)) return undefined;
+  const { behind, ahead } = rollback;
+  const reason = `${behind} has gone back in time, as after a return to a snapshot, and lacks writes that ${ahead} has`;
+  const force = `run on ${ahead}: kemari force-boot ${resource}`;
+  return rollback.needs_choice
+    ? {
+        reason: `${reason}; however, ${behind} has also run the guest without ${ahead}`,
+        next_step: `choose a copy: if the disks of ${behind} have later writes that you need, run kemari force-boot ${resource} there; otherwise ${force}`,
+      }
+    : { reason, next_step: `let ${resource} start on ${ahead}; if the guest does not boot there, ${force}` };
 }
 
 /** The primary cannot tell why it does not reach this node. */

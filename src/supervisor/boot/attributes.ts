@@ -1,9 +1,10 @@
-// The private node attributes for a first start and a forced boot. Each holds JSON.
+// The private node attributes for a first start, a forced boot and a rollback. Each holds JSON.
 import * as v from 'valibot';
 import { attributeName, type AttributeKey } from '../../common/node-attributes.js';
 import { candidate, type Candidate } from '../../config/candidate.js';
 import { deletePrivateAttribute, queryAttributes, setPrivateAttribute } from '../../pacemaker/tools.js';
 import { forcedBoot, type ForcedBoot } from '../../state/forced-boot.js';
+import { syncPoints, type SyncPoints } from '../../state/sync-points.js';
 
 const advice = v.object({ reason: v.string(), next_step: v.string() });
 /** Why the guest does not boot or gets no replica, and what the operator must do. */
@@ -42,4 +43,5 @@ export class JsonAttribute<Value> {
 /** It remains after the first boot, so that a node that starts later can recognize an identical copy. */
 export const candidateAttribute = new JsonAttribute<Candidate>('candidate', candidate);
 export const forcedBootAttribute = new JsonAttribute<ForcedBoot>('forced_boot', forcedBoot);
+export const syncPointsAttribute = new JsonAttribute<SyncPoints>('sync_points', syncPoints);
 export const adviceAttribute = new JsonAttribute<Advice>('advice', advice);

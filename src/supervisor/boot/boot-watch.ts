@@ -32,11 +32,12 @@ import { decideRejoin, hasReplicas, peerInLaterEra, type Rejoin } from './decide
 import { LocalCandidate } from './local-candidate.js';
 import { ReplacedWatch } from './replaced-watch.js';
 import { VotingWatch } from './voting-watch.js';
+import { queryRollback, withdrawSyncPoints } from './rollback-watch.js';
 import type { SupervisorParts } from '../cluster/parts.js';
 
 /**
  * Collects and publishes the facts about the disks that generations do not cover: the candidates of a first start, a
- * forced boot, an unfinished restore and a replaced disk. It tells the engine which primaries may overwrite the local disks.
+ * forced boot, an unfinished restore, a replaced disk and a rollback. It tells the engine which primaries may overwrite the local disks.
  */
 export class BootWatch {
   readonly gate: BootGate;
@@ -52,7 +53,7 @@ export class BootWatch {
   #records: readonly ForcedBoot[] = [];
   #inconsistent: ReadonlySet<string> = new Set();
   #accepted: GenerationRange | undefined;
-  #obstacles: Pick<BootEvidence, 'replaced_disk' | 'replaced_peer' | 'awaited_vm'> = {};
+  #obstacles: Pick<BootEvidence, 'replaced_disk' | 'replaced_peer' | 'rollback' | 'awaited_vm'> = {};
   #lineageGeneration: number | undefined;
   #isCompared = false;
   #hasPermitted = false;
@@ -126,12 +127,17 @@ export class BootWatch {
     return states.has(me) && !this.evidence.is_uncompared;
   }
 
-  async #findObstacles({ generation }: DurableState, peers: NodeStates) {
+  async #findObstacles(durable: DurableState, peers: NodeStates) {
     if ([...peers.values()].some((one) => one?.role === 'primary' || one?.role === 'replica')) {
       this.#replaced.guestRuns();
+      withdrawSyncPoints(this.#parts);
       return {};
     }
-    return { ...(await this.#replaced.query(generation, peers)), awaited_vm: await this.#order.awaited() };
+    return {
+      ...(await this.#replaced.query(durable.generation, peers)),
+      rollback: await queryRollback(this.#parts, durable, peers),
+      awaited_vm: await this.#order.awaited(),
+    };
   }
 
   /** The disks are the guest's while it runs here, and while its replica is complete. */
@@ -168,11 +174,19 @@ export class BootWatch {
         await this.voting.noteConnected(engine.peer.node);
       if (engine.state === 'empty') await this.#yieldToChoice();
       else if (!hasCandidate(stateStore.known())) this.#local.cancel();
-      if (engine.state !== 'empty') this.#replaced.guestRuns();
+      if (engine.state !== 'empty') {
+        this.#replaced.guestRuns();
+        withdrawSyncPoints(this.#parts);
+      }
       const durable = stateStore.known();
       if (engine.state === 'protected') await this.#endDiscard(engine.peer.node);
       const rejoin = this.#rejoin(durable);
-      const facts = { may_boot: mayBoot, is_inconsistent: engine.half_copies, kept_from: rejoin.kept_from };
+      const facts = {
+        may_boot: mayBoot,
+        is_inconsistent: engine.half_copies,
+        kept_from: rejoin.kept_from,
+        has_copies: launch.copies !== 'none',
+      };
       const evidence = { ...this.#firstStart(durable), ...facts, resource: launch.resource, durable };
       const isEmpty = engine.state === 'empty';
       const missing_address = isEmpty ? await this.#missingAddress() : undefined;
@@ -203,7 +217,7 @@ export class BootWatch {
     return record && (await lacksAddress(record.address)) ? record.address : undefined;
   }
 
-  /** Gives up the right to boot alone once the guest has run elsewhere, and releases disks that are not needed. */
+  /** Gives up the right to boot alone once another node has later writes, and releases disks that are not needed. */
   async #yieldToChoice(): Promise<void> {
     const { launch, stateStore, paths, engine_executable, log } = this.#parts;
     const durable = stateStore.known();
@@ -213,7 +227,8 @@ export class BootWatch {
       this.#peers.size > 1
         ? [...this.#peers.values()].some((one) => (one?.generation ?? 0) > durable.generation)
         : peerInLaterEra(durable.generation, this.#peers) !== undefined;
-    if (mayBootAlone && isOvertaken) await stateStore.save({ sync: 'outdated' });
+    const isBehind = this.#obstacles.rollback?.behind === launch.node;
+    if (mayBootAlone && (isOvertaken || isBehind)) await stateStore.save({ sync: 'outdated' });
     const isSpare = this.#isDiscarded() || isRedundant(this.#firstStart(durable));
     const mayOverwrite = isSpare && launch.copies === 'written' && this.gate.ownsDisks;
     if (mayOverwrite === this.#hasPermitted) return;

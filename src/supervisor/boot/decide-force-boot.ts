@@ -21,6 +21,8 @@ export interface ForceEvidence extends FirstStartEvidence {
   readonly is_inconsistent: boolean;
   /** A local disk was replaced, so it may have none of the guest's writes. */
   readonly is_replaced?: boolean;
+  /** This node has returned from a snapshot, so its generation does not show which writes it has. */
+  readonly is_behind?: boolean;
   /** The VM has writable disks of these kinds, not counting the UEFI variables. */
   readonly has_replicated: boolean;
   readonly has_shared: boolean;
@@ -162,8 +164,9 @@ function includedGenerations({
   earlier,
   is_flush_strict,
   is_replaced,
+  is_behind,
 }: ForceEvidence): number[] {
-  if (isNew(durable) || durable.generation === 0 || is_replaced) return [];
+  if (isNew(durable) || durable.generation === 0 || is_replaced || is_behind) return [];
   const hasAllWrites = durable.owner === me ? durable.sync !== 'outdated' : is_flush_strict;
   const inherited =
     earlier && eraOf(earlier.generation) === eraOf(durable.generation) ? earlier.includes : [];

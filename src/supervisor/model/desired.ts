@@ -27,6 +27,7 @@ export function desiredAttributes(model: Model, score: string | null, now: numbe
     media: isActive(model) ? model.media : model.media && null,
     protection: isHeld ? undefined : protection,
     ...journalAttributes(model),
+    sync_points: model.sync_points,
     silent_link: witness === undefined ? undefined : silentLink(model),
     ...{ last_failure, replaced, witness, advice, candidate, forced_boot, settings, disk_claim },
   };

@@ -70,6 +70,7 @@ export interface Model {
   readonly media?: string;
   readonly last_failure?: string | null;
   readonly replaced?: string | null;
+  readonly sync_points?: string | null;
   readonly witness?: string | null;
   readonly advice?: string | null;
   readonly candidate?: string;
