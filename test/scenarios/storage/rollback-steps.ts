@@ -1,4 +1,5 @@
 // Shared steps of the scenarios in which a node returns from a snapshot.
+import { readFile } from 'node:fs/promises';
 import { expect, onTestFinished } from 'vitest';
 import { writeStory } from '../../chaos/timeline.js';
 import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
@@ -7,7 +8,7 @@ import { startCluster, stopCluster } from '../../lab/node-changes.js';
 import { Snapshot } from '../../lab/snapshot.js';
 import { DISTANT_BLOCKS_MIB, DistantBlocks } from '../../lab/traffic/distant-blocks.js';
 import { waitFor } from '../../lab/wait-for.js';
-import { outputOf } from '../operations/disk-commands.js';
+import { outputOf, pcsResource } from '../operations/disk-commands.js';
 import { installRemoteShell, verifyFrom } from '../operations/remote-shell.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 
@@ -94,4 +95,22 @@ export async function expectAllWrites(cluster: RollbackCluster): Promise<void> {
 
 export async function expectEqualDisks({ guest }: RollbackCluster): Promise<void> {
   expect(outputOf(await verifyFrom(guest, await guest.protected(), '--json'))).toMatchObject({ equal: true });
+}
+
+/** The replication state that a node has stored. The node may be off. */
+export async function syncOf({ guest }: RollbackCluster, node: string): Promise<string> {
+  const path = guest.lab.onDisk(node, `/var/lib/kemari/${guest.resource}/state.json`);
+  return (JSON.parse(await readFile(path, 'utf8')) as { sync: string }).sync;
+}
+
+/** Takes a snapshot of the node that may boot the guest alone, while the VM is disabled. Then boots the guest again. */
+export async function snapshotOfDisabled(cluster: RollbackCluster): Promise<Snapshot> {
+  const { guest } = cluster;
+  await pcsResource(guest, 'disable');
+  const node = (await syncOf(cluster, 'n1')) === 'clean' ? 'n1' : 'n2';
+  expect(await syncOf(cluster, node)).toBe('clean');
+  const snapshot = await snapshotOf(cluster, node);
+  await pcsResource(guest, 'enable');
+  await guest.protected();
+  return snapshot;
 }

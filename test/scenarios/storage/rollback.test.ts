@@ -1,10 +1,8 @@
-// A node returns from a snapshot, with its image, its state directory and its CIB. See also rollback-secondary.test.ts.
-import { readFile } from 'node:fs/promises';
+// A node returns from a snapshot, with its image, its state directory and its CIB. The other rollback-*.test.ts have further cases.
 import { describe, expect, test } from 'vitest';
-import { SITE_STOPS, startSite, stopSite } from '../../lab/site.js';
+import { stopSite } from '../../lab/site.js';
 import type { Snapshot } from '../../lab/snapshot.js';
 import { awaitReason, follow, startAlone } from '../admin/boot-steps.js';
-import { pcsResource } from '../operations/disk-commands.js';
 import {
   IMAGE,
   expectAllWrites,
@@ -15,26 +13,9 @@ import {
   snapshotOfStopped,
   startRollbackCluster,
   writeAndClear,
+  snapshotOfDisabled,
   type RollbackCluster,
 } from './rollback-steps.js';
-
-/** The replication state that a node has stored. The node may be off. */
-async function syncOf({ guest }: RollbackCluster, node: string): Promise<string> {
-  const path = guest.lab.onDisk(node, `/var/lib/kemari/${guest.resource}/state.json`);
-  return (JSON.parse(await readFile(path, 'utf8')) as { sync: string }).sync;
-}
-
-/** Takes a snapshot of the node that may boot the guest alone, while the VM is disabled. Then boots the guest again. */
-async function snapshotOfDisabled(cluster: RollbackCluster): Promise<Snapshot> {
-  const { guest } = cluster;
-  await pcsResource(guest, 'disable');
-  const node = (await syncOf(cluster, 'n1')) === 'clean' ? 'n1' : 'n2';
-  expect(await syncOf(cluster, node)).toBe('clean');
-  const snapshot = await snapshotOf(cluster, node);
-  await pcsResource(guest, 'enable');
-  await guest.protected();
-  return snapshot;
-}
 
 describe('while the guest runs', () => {
   test('a secondary that returns from a snapshot of its stopped instance receives the later writes', async () => {
@@ -55,40 +36,6 @@ describe('while the guest runs', () => {
     await rollBack(cluster, snapshot);
     await expectAllWrites(cluster);
     expect(await cluster.guest.coldBoots()).toBe(1);
-  });
-});
-
-describe.for(SITE_STOPS)('after %s of the whole cluster', (how) => {
-  async function expectNewerCopyBoots(cluster: RollbackCluster, snapshot: Snapshot): Promise<void> {
-    const { guest } = cluster;
-    await writeAndClear(cluster);
-    const boots = await guest.coldBoots();
-    await stopSite(guest.lab, how);
-    const other = guest.other(snapshot.node);
-    // A shutdown can outdate the other copy. The rollback may then have destroyed the guest's last writes.
-    const needs_choice = how === 'a shutdown' && (await syncOf(cluster, other)) === 'outdated';
-    await snapshot.restore();
-    await startSite(guest.lab);
-    if (needs_choice) {
-      const advice = await awaitReason(guest, other, `${snapshot.node} has gone back in time`);
-      expect(await guest.coldBoots()).toBe(boots);
-      await follow(guest, advice);
-    }
-    await expectAllWrites(cluster);
-    expect(await guest.coldBoots()).toBe(boots + 1);
-  }
-
-  test.for(['secondary', 'primary'] as const)(
-    'the newer copy boots if the %s returns from a snapshot of the same run',
-    async (side) => {
-      const cluster = await startRollbackCluster();
-      await expectNewerCopyBoots(cluster, await snapshotOf(cluster, cluster[side]));
-    },
-  );
-
-  test('the newer copy boots if a node returns from a snapshot of the disabled VM', async () => {
-    const cluster = await startRollbackCluster();
-    await expectNewerCopyBoots(cluster, await snapshotOfDisabled(cluster));
   });
 });
 
