@@ -3,10 +3,12 @@ import { readFile } from 'node:fs/promises';
 import { expect, onTestFinished } from 'vitest';
 import { writeStory } from '../../chaos/timeline.js';
 import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
+import { ask } from '../../lab/kemari/guest-shell.js';
 import { createCommand, moveCommand } from '../../lab/kemari/resource.js';
 import { startCluster, stopCluster } from '../../lab/node-changes.js';
 import { Snapshot } from '../../lab/snapshot.js';
 import { DISTANT_BLOCKS_MIB, DistantBlocks } from '../../lab/traffic/distant-blocks.js';
+import { COUNTER_PORT } from '../../lab/traffic/traffic.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { outputOf, pcsResource } from '../operations/disk-commands.js';
 import { installRemoteShell, verifyFrom } from '../operations/remote-shell.js';
@@ -14,8 +16,8 @@ import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 
 export const IMAGE = '/var/lib/vm1.img';
 export const WAIT = { timeout_ms: 120_000, interval_ms: 500 };
-/** The bits of a dirty bitmap follow a header of one page. Two bytes cover 1 MiB. */
-const COUNT_DIRTY_BYTES = `tail -c +4097 /var/lib/kemari/${RESOURCE}/vda.marks | head -c ${2 * DISTANT_BLOCKS_MIB} | tr -d '\\0' | wc -c`;
+/** The bits of a dirty bitmap follow a header of one page. Two bytes cover 1 MiB, and the first 16 MiB are left out. */
+const COUNT_DIRTY_BYTES = `tail -c +${4097 + 32} /var/lib/kemari/${RESOURCE}/vda.marks | head -c ${2 * DISTANT_BLOCKS_MIB - 32} | tr -d '\\0' | wc -c`;
 
 export interface RollbackCluster {
   readonly guest: ProtectedGuest;
@@ -50,7 +52,11 @@ export async function startRollbackCluster(): Promise<RollbackCluster> {
 export async function writeAndClear({ guest: { lab }, blocks }: RollbackCluster): Promise<string> {
   const text = await blocks.write();
   for (const node of lab.nodes) {
-    const isClear = async () => (await lab.node(node).run(['sh', '-c', COUNT_DIRTY_BYTES])) === '0';
+    const isClear = async () => {
+      // The secondary keeps the bit of the guest's last write until another write follows.
+      await ask(lab, COUNTER_PORT, 'note 0');
+      return (await lab.node(node).run(['sh', '-c', COUNT_DIRTY_BYTES])) === '0';
+    };
     await waitFor(`${node} to clear its dirty bitmap`, isClear, WAIT);
   }
   return text;
