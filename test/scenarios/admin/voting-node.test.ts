@@ -50,8 +50,8 @@ test('a node that has had the replica and lost Kemari holds up the boot until th
   await restartSite(guest);
   const advice = await awaitReason(guest, primary, 'n3 has not reported its state');
   expect(await guest.coldBoots()).toBe(3);
-  await shell(guest, primary, `pcs resource ban vm1-clone n3; pcs resource clear vm1-clone ${spare}`);
   await follow(guest, advice);
   await awaitBoots(4);
+  await shell(guest, primary, `pcs resource ban vm1-clone n3; pcs resource clear vm1-clone ${spare}`);
   await awaitCheck(guest, ['n1', 'n2'], 0, /vm1: protected/);
 });
