@@ -2,6 +2,7 @@
 import { descendants, type Element } from '../common/xml.js';
 import { isNo } from './cib.js';
 import { INFINITY, isPromotedRole, parseScore } from './resource-settings.js';
+import type { PendingAction } from './pending-actions.js';
 import { idOf } from './resources.js';
 
 /** A location constraint with a positive score. */
@@ -153,13 +154,15 @@ export function prerequisitesOf(cib: Element, resource: Element): Prerequisite[]
   });
 }
 
-/** Whether an order makes the promotion in `clone` follow that of one of the primitives `others`. */
-export function isPromotedAfter(cib: Element, clone: string, others: readonly string[]): boolean {
+/** Whether an order makes the promotion in `clone` follow one of these actions of primitives. */
+export function isPromotedAfter(cib: Element, clone: string, actions: readonly PendingAction[]): boolean {
   return [...descendants(cib, 'clone'), ...descendants(cib, 'master')]
     .filter((one) => idOf(one) === clone)
     .flatMap((one) => prerequisitesOf(cib, one))
-    .filter(({ action, own_action }) => action === 'promote' && own_action === 'promote')
-    .some(({ other }) => namesOf(cib, other).some((name) => others.includes(name)));
+    .filter(({ own_action }) => own_action === 'promote')
+    .some(({ other, action }) =>
+      actions.some((one) => one.operation === action && namesOf(cib, other).includes(one.resource)),
+    );
 }
 
 /** The orders by which Pacemaker restarts `resource` when it starts or promotes another one. */

@@ -145,7 +145,9 @@ test('only the actions on members count as pending', async () => {
 test('a promotion waits for a pending promote that it is ordered after', () => {
   const order = 'first="storage-clone" first-action="promote" then="vm1-clone" then-action="promote"';
   const waits = (orders: string[], pending: string) =>
-    isPromotedAfter(parseXml(cibOf({ orders })), 'vm1-clone', [pending]);
+    isPromotedAfter(parseXml(cibOf({ orders })), 'vm1-clone', [
+      { resource: pending, operation: 'promote', node: 'n2' },
+    ]);
   expect([waits([order], 'storage'), waits([order], 'ip'), waits([], 'storage')]).toEqual([
     true,
     false,

@@ -20,19 +20,25 @@ esac
 `;
 
 /** A new value of the parameter restarts the resource. */
-const configuration = (node: string, round: number): string => `<configuration><resources>
+const configuration = (node: string, round: number, group?: string): string => `<configuration><resources>
+  ${group === undefined ? '' : `<group id="${group}">`}
   <primitive id="${SLOW}" class="ocf" provider="lab" type="slow">
     <instance_attributes id="${SLOW}-parameters"><nvpair id="${SLOW}-round" name="round" value="${round}"/></instance_attributes>
     <operations><op id="${SLOW}-start" name="start" interval="0" timeout="600s"/></operations>
-  </primitive></resources>
+  </primitive>${group === undefined ? '' : '</group>'}</resources>
   <constraints><rsc_location id="${SLOW}-node" rsc="${SLOW}" node="${node}" score="INFINITY"/></constraints>
 </configuration>`;
 
 /**
  * Starts a resource on `preferred`, or on another node if that one cannot run it. Returns while the start is running.
+ * @param group the group into which the test has moved the resource
  * @returns the function that lets the start end
  */
-export async function beginSlowAction(lab: Lab, preferred: string): Promise<() => Promise<void>> {
+export async function beginSlowAction(
+  lab: Lab,
+  preferred: string,
+  group?: string,
+): Promise<() => Promise<void>> {
   const hold = lab.onDisk('n1', HOLD);
   const install = [
     'sh',
@@ -47,7 +53,7 @@ export async function beginSlowAction(lab: Lab, preferred: string): Promise<() =
     '--modify',
     '--allow-create',
     '--xml-text',
-    configuration(preferred, Date.now()),
+    configuration(preferred, Date.now(), group),
   ];
   const succeedsOnAnyNode = async (command: readonly string[]) => {
     for (const node of lab.nodes) if ((await lab.exec(node, command)).exit_code === 0) return true;

@@ -96,9 +96,8 @@ export class BusyFailover {
     const [graph, cib] = await Promise.all([nextTransition(), cibConfiguration()]);
     const { fencings, may_resume } = scheduledSteps(graph, { ...launch, clone }, peer);
     for (const action of fencings) await this.#fence(action, graph.fencing_timeout, cib, engine, waits_for);
-    // The scheduler takes a pending promote for complete, so its graph lacks that action.
-    const promoting = pending.filter(({ operation }) => operation === 'promote').map((one) => one.resource);
-    if (!is_promotable || !may_resume || isPromotedAfter(cib, clone, promoting)) return;
+    // The graph lacks a pending promote, and the pending start of a group's last member.
+    if (!is_promotable || !may_resume || isPromotedAfter(cib, clone, pending)) return;
     if (await this.#promoter.resumeWhileBusy())
       log.warn({ waits_for }, 'resumed the guest before its promote, because Pacemaker is busy');
   }

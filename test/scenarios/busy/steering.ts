@@ -1,5 +1,7 @@
 // One scenario for each mechanism that acts beside Pacemaker's own actions. These are part of the gate.
+import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, expect, test } from 'vitest';
+import { beginSlowAction, duringSlowAction } from '../../lab/slow-action.js';
 import { startTraffic, useProtectedGuest } from '../hooks.js';
 import { RESOURCE, type ProtectedGuest } from '../protected-guest.js';
 import {
@@ -12,9 +14,12 @@ import {
   shell,
   standbyDuringSync,
 } from './long-sync.js';
+import { convergesOn } from './steps.js';
 
 /** The patch procedure of docs/operations.md waits with this command. */
 const AWAIT_MOVE = 'while pidof kemari-engine >/dev/null; do sleep 1; done';
+/** Outlasts a failover beside a busy Pacemaker. */
+const RESUME_MS = 6000;
 
 export function steeringScenarios(debian?: string): void {
   let guest: ProtectedGuest;
@@ -48,5 +53,31 @@ export function steeringScenarios(debian?: string): void {
     await expectCleanCib(guest, primary);
     await traffic.answered(50);
     expect(await guest.coldBoots()).toBe(boots);
+  });
+
+  test("the replica waits for the start of a group's last member that its promotion is ordered after", async () => {
+    const traffic = await startTraffic(guest);
+    const primary = await guest.primary();
+    const secondary = guest.other(primary);
+    await duringSlowAction(guest.lab, secondary, () => Promise.resolve());
+    await shell(
+      guest,
+      primary,
+      'pcs resource create route ocf:pacemaker:Dummy; pcs resource group add site route slow',
+    );
+    await shell(
+      guest,
+      primary,
+      `pcs constraint order start site then promote ${RESOURCE}-clone kind=Optional id=site-first`,
+    );
+    await guest.lab.settled(POLL.timeout);
+    const endStart = await beginSlowAction(guest.lab, secondary, 'site');
+    await guest.killQemu(primary);
+    await sleep(RESUME_MS);
+    const { state } = await guest.engine(secondary).finally(endStart);
+    expect(state).toBe('in-sync');
+    await convergesOn(guest, secondary);
+    await traffic.answered(50);
+    await shell(guest, primary, 'pcs constraint remove site-first; pcs resource ungroup site');
   });
 }
