@@ -23,8 +23,8 @@ import { logWarning } from './action-log.js';
 import { spawnBackground } from './background-process.js';
 import { findBackground } from './background-record.js';
 import { wasStarted } from './context.js';
-import { requestDemote } from './demote.js';
 import { nodeOf } from './node.js';
+import { demoteWithoutAction } from './omitted-demote.js';
 import { planStop } from './plan-stop.js';
 
 /**
@@ -48,7 +48,7 @@ export async function deferStop(paths: ResourcePaths, env: Environment, began: n
     if (!(await isRestart(paths, node, action, left))) return false;
     let status = await ensureSupervisor(paths, env, left());
     if (status.monitor.code === exitCode.promoted) {
-      await requestDemote(env, paths, monotonic() + left());
+      await demoteWithoutAction('deferred-stop', env, left());
       status = await ensureSupervisor(paths, env, limits.status_ms);
     }
     // The target of a switchover runs the guest before its promote.

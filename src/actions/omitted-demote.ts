@@ -1,8 +1,8 @@
-// Switches the guest over if Pacemaker omits the demote.
+// The only place where an action other than demote asks for a demotion.
 //
 // Pacemaker may stop the target of a switchover before it has promoted it, for example to restart the storage there. It also
-// records a reload as a start, so it takes a reloaded primary for a secondary until the next monitor. No demote precedes either
-// stop.
+// records a reload as a start, so it takes a reloaded primary for a secondary until the next monitor. After an action has
+// timed out, it may not know the role at all. Observed with 2.1.5; no later release is known to differ.
 import { bounded } from '../common/bounded.js';
 import { monotonic } from '../common/clock.js';
 import { messageOf } from '../common/error.js';
@@ -12,64 +12,58 @@ import { writeAll } from '../common/write-all.js';
 import { withEngine } from '../engine/client.js';
 import { viewCluster } from '../pacemaker/cluster-view.js';
 import { actionBudget } from '../pacemaker/environment.js';
-import { keepsInstance } from '../pacemaker/workarounds/next-transition.js';
+import { simulate } from '../pacemaker/simulate.js';
 import { recordPromoted } from '../pacemaker/workarounds/stale-monitor.js';
 import { cib } from '../pacemaker/tools.js';
-import { readProcessRecord } from '../state/process-record.js';
 import { valuesInEffect } from '../supervisor/cluster/values-in-effect.js';
 import { contextOf } from './context.js';
 import { requestDemote } from './demote.js';
 
 /**
- * Switches the guest over if Pacemaker takes its primary for a secondary, and therefore stops it without a demote. This affects
- * the target of a switchover before its promote, and a primary between a reload and its next monitor.
- * If both instances stop, the guest stays here to shut down. Never throws.
- * @param lacksDemote Pacemaker has promoted this instance, and has not demoted it
+ * `monitor`: Pacemaker monitors a primary as a secondary. `stop`: it stops an instance that it has promoted and not demoted.
+ * `early-stop`: it stops the target of a switchover before its promote. `deferred-stop`: see `deferred-stop.ts`.
  */
-export async function demoteBeforeStop(
-  paths: ResourcePaths,
+type Occasion = 'monitor' | 'stop' | 'early-stop' | 'deferred-stop';
+
+async function isDemoteDue(occasion: Occasion, paths: ResourcePaths, query_ms: number): Promise<boolean> {
+  if (occasion === 'deferred-stop') return true;
+  const { resource } = paths;
+  const { state, peer } = await withEngine(paths.engine_socket, (engine) => engine.status());
+  // An unprotected or unmanaged guest keeps running.
+  if (occasion === 'monitor') return state === 'protected' && viewCluster(await cib(), resource).managed;
+  // With protect=false, the demote looks for a target itself.
+  if (occasion === 'stop' && state === 'solo') return !(await valuesInEffect(paths, 'protect')).protect;
+  const hasTarget =
+    state === 'protected' || (occasion === 'stop' && (state === 'syncing' || state === 'frozen'));
+  // If both instances stop, the guest stays here to shut down.
+  return hasTarget && peer.node !== null && (await keepsInstance(resource, peer.node, query_ms));
+}
+
+export async function keepsInstance(resource: string, node: string, timeout_ms: number): Promise<boolean> {
+  const next = await simulate(timeout_ms);
+  return next.nodesOf(resource).includes(node) && !next.includes('stop', resource, node);
+}
+
+/** Never throws. @param wait_ms how long the caller can wait. The demotion from a monitor continues after that. */
+export async function demoteWithoutAction(
+  occasion: Occasion,
   env: Environment,
-  budget_ms: number,
-  lacksDemote: boolean,
+  wait_ms: number,
 ): Promise<void> {
-  const deadline = monotonic() + budget_ms;
-  const query_ms = Math.ceil(Math.min(budget_ms / 4, limits.whole_cib_ms));
+  const { paths } = contextOf(env);
+  const isMonitor = occasion === 'monitor';
+  const deadline = monotonic() + (isMonitor ? limits.omitted_demote_ms : wait_ms);
   try {
-    if (!lacksDemote && typeof (await readProcessRecord(paths)).ahead_since !== 'number') return;
-    const { state, peer } = await withEngine(paths.engine_socket, (engine) => engine.status());
-    const hasTarget = state === 'protected' || (lacksDemote && (state === 'syncing' || state === 'frozen'));
-    // With protect=false, the demote looks for a target itself.
-    const isOff = lacksDemote && state === 'solo' && !(await valuesInEffect(paths, 'protect')).protect;
-    if (isOff || (hasTarget && peer.node && (await keepsInstance(paths.resource, peer.node, query_ms))))
-      await requestDemote(env, paths, deadline);
+    const isDue = isDemoteDue(occasion, paths, Math.ceil(Math.min(wait_ms / 4, limits.whole_cib_ms)));
+    if (!(await bounded('the queries before the switchover', isDue, wait_ms))) return;
+    await requestDemote(env, paths, deadline, isMonitor ? wait_ms : undefined);
+    recordPromoted(paths.run_dir, false);
   } catch (error) {
-    writeAll(
-      2,
-      `the switchover of ${paths.resource} has not completed; the stop continues: ${messageOf(error)}\n`,
-    );
+    const then = isMonitor ? 'the next monitor checks it again' : 'the stop continues';
+    writeAll(2, `the switchover of ${paths.resource} has not completed; ${then}: ${messageOf(error)}\n`);
   }
 }
 
-/**
- * Switches a protected guest over from a monitor, because Pacemaker has omitted the demote. An unprotected or unmanaged guest
- * keeps running. Never throws.
- */
-export async function demoteInMonitor(env: Environment): Promise<void> {
-  const { paths } = contextOf(env);
-  const step_ms = Math.ceil(actionBudget(env) / 4);
-  try {
-    const [{ state }, root] = await bounded(
-      'the queries before the switchover',
-      Promise.all([withEngine(paths.engine_socket, (engine) => engine.status()), cib()]),
-      step_ms,
-    );
-    if (state !== 'protected' || !viewCluster(root, paths.resource).managed) return;
-    await requestDemote(env, paths, monotonic() + limits.omitted_demote_ms, step_ms);
-    recordPromoted(paths.run_dir, false);
-  } catch (error) {
-    writeAll(
-      2,
-      `the switchover of ${paths.resource} has not completed; the next monitor checks it again: ${messageOf(error)}\n`,
-    );
-  }
+export function demoteInMonitor(env: Environment): Promise<void> {
+  return demoteWithoutAction('monitor', env, Math.ceil(actionBudget(env) / 4));
 }

@@ -19,7 +19,7 @@ import { contextOf, pathsIfStartable, wasStarted } from './context.js';
 import { cancelDeferredStart } from './deferred-start.js';
 import { awaitNoStart, cancelDeferredStop, deferStop } from './deferred-stop.js';
 import { isForced } from './force-stop.js';
-import { demoteBeforeStop } from './omitted-demote.js';
+import { demoteWithoutAction } from './omitted-demote.js';
 import { nodeOf } from './node.js';
 import { planStop, shutdownTime, type StopPlan } from './plan-stop.js';
 import { shutdownMode, withShutdownMode } from './shutdown-mode.js';
@@ -90,7 +90,8 @@ async function stopGracefully(
   lacksDemote: boolean,
 ): Promise<void> {
   await pingOrRestart(paths, env, plan.restart_ms);
-  await demoteBeforeStop(paths, env, plan.graceful_until_ms / 2, lacksDemote);
+  if (lacksDemote || typeof (await readProcessRecord(paths)).ahead_since === 'number')
+    await demoteWithoutAction(lacksDemote ? 'stop' : 'early-stop', env, plan.graceful_until_ms / 2);
   const left = began + plan.graceful_until_ms - monotonic();
   const shutdown_ms = isForced(env) ? 0 : shutdownTime(plan, left);
   await withShutdownMode(env, (mode) =>

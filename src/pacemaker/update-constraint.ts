@@ -28,3 +28,11 @@ export async function placeConstraint(
 export async function removeConstraint(resource: string, constraint: FencingConstraint): Promise<void> {
   await updateCib(['--delete', '--xpath', constraintPath(resource, constraint)]);
 }
+
+export async function replaceConstraint(
+  resource: string,
+  { stale, constraint, target }: { stale: FencingConstraint; constraint: FencingConstraint; target: string },
+): Promise<void> {
+  await removeConstraint(resource, stale);
+  await placeConstraint(resource, target, constraint);
+}

@@ -14,6 +14,8 @@ import { checkCibSettings, watchCibFile } from './cluster/cib-settings.js';
 import type { SupervisorParts } from './cluster/parts.js';
 import { checkProbeRecord, prepareProbe } from './cluster/scheduler-guard.js';
 import { FencingCoordinator } from './fencing/fencing-coordinator.js';
+import { mergeJournal } from './fencing/merge-journal.js';
+import { whyNoColdStart } from './fencing/promotion-checks.js';
 import { FileSystemFreeze, requireFreezable } from './freeze/file-system-freeze.js';
 import { thawAttributes } from './freeze/thaw-reminder.js';
 import { decideMonitor, RECOVERABLE_REASONS, type MonitorVerdict } from './health/decide-monitor.js';
@@ -52,15 +54,16 @@ export class Supervisor {
     const { launch, paths, store, attributes, log } = (this.#parts = parts);
     const state = (this.#state = new ResourceState(parts));
     const witness = (this.#witness = new WitnessCoordinator(parts, state));
-    const coordinator = (this.#coordinator = new FencingCoordinator(parts, state, witness));
+    const fencing = { ...parts, state, witness };
+    const coordinator = (this.#coordinator = new FencingCoordinator(fencing));
     this.#reporter = new ConditionReporter(parts, state);
     this.#hazards = new HazardReporter(parts, state.replica);
     this.#avoider = new PeerAvoider(parts, state);
     this.#settings = new SettingsReconciler(parts, state, witness);
-    this.#promoter = new Promoter(parts, state, coordinator, witness);
-    this.#demoter = new Demoter(parts, state, coordinator, this.#settings);
-    this.#stopper = new Stopper(parts, state, coordinator, witness);
-    this.sigterm = new SigtermWatch(parts, state, coordinator, this.#stopper);
+    this.#promoter = new Promoter(fencing);
+    this.#demoter = new Demoter(fencing, this.#settings);
+    this.#stopper = new Stopper(fencing);
+    this.sigterm = new SigtermWatch(parts, state, this.#stopper);
     const socket = async () => (await readSpec(paths)).machine.guest_agent?.socket;
     this.#fileSystems = new FileSystemFreeze({ socket, reminder: thawAttributes(parts), log });
 
@@ -74,7 +77,7 @@ export class Supervisor {
       witness.poke();
     });
     const recovery = new JournalRecovery(parts, state.bootWatch.gate.claimant);
-    const busyFailover = new BusyFailover(parts, state, coordinator, witness, this.#promoter);
+    const busyFailover = new BusyFailover(fencing, this.#promoter);
     const nextBoot = new NextBoot(parts, state.bootWatch.voting);
     const media = new MediaWatch(parts);
     runLoop(parts, {
@@ -88,9 +91,9 @@ export class Supervisor {
       busy: () => busyFailover.step(),
       unpromoted: () => this.#demoter.demoteIfUnwanted(),
       postponed: () => this.#demoter.continuePostponement(),
-      boot: () => state.bootWatch.gate.check(() => coordinator.whyNoColdStart()),
+      boot: () => state.bootWatch.gate.check(() => whyNoColdStart(fencing)),
       announce: () => witness.announce(),
-      journal: () => coordinator.mergeJournal(),
+      journal: () => mergeJournal(fencing),
       journal_recovery: () => recovery.step(state.local.session),
       report: () => state.cleanup.report(state.local),
       arming: () => witness.armer.step(),
@@ -209,7 +212,7 @@ export class Supervisor {
     log.info({ event }, 'engine event');
     if (event.event === 'state') state.health.see(event);
     if (event.event === 'state' && event.state === 'handed-over') this.#promoter.resumeEarly();
-    if (event.event === 'peer-outdated') this.#coordinator.noteOutdateNotice(event.generation);
+    if (event.event === 'peer-outdated') store.update({ outdate_notice: event.generation });
     if (event.event === 'guest-ended') this.#demoter.noteEnded(event.generation);
     if (event.event === 'fatal') {
       if (event.disks_refuse) state.local.noteWritesSettled();

@@ -7,11 +7,9 @@ import { storedReason } from '../../src/pacemaker/exit-reason.js';
 import { CONSTRAINT_REMEDY } from '../../src/pacemaker/fencing-constraint.js';
 import { clearColdStart, clearHotPromotion } from '../../src/fencing/promotion/clearance.js';
 import type { Evidence } from '../../src/fencing/evidence.js';
-import { awaitTarget } from '../../src/supervisor/operations/await-target.js';
+import { targetLostError } from '../../src/supervisor/operations/await-target.js';
 import { decidePromotion, type PromotionEvidence } from '../../src/fencing/promotion/decide-promotion.js';
 import { parseNodeState } from '../../src/state/attribute.js';
-import type { EngineSession } from '../../src/supervisor/process/engine-session.js';
-import type { FencingCoordinator } from '../../src/supervisor/fencing/fencing-coordinator.js';
 import { lateWritesError, survivorError } from '../../src/supervisor/process/survivor-error.js';
 import { constraintOf, cluster, emptyPeer, engine, replica, unclear } from '../fencing/evidence.js';
 import { persistentState, status } from '../fixtures/evidence.js';
@@ -134,13 +132,6 @@ test.each<[cause: string, remedy: string, reason: string]>([
   expect(storedReason(reason)).toContain(remedy);
 });
 
-test('the refusal of a switchover to a lost node fits in an exit reason', async () => {
-  const session = { status: () => Promise.resolve({ state: 'protected', peer: { node: PEER } }) };
-  const coordinator = { isTargetLost: () => Promise.resolve(true) };
-  const wait = awaitTarget(
-    session as unknown as EngineSession,
-    coordinator as unknown as FencingCoordinator,
-    0,
-  );
-  await expect(wait).rejects.toThrow(/^(?=.{1,128}$).*not yet fenced; check the fencing devices$/);
+test('the refusal of a switchover to a lost node fits in an exit reason', () => {
+  expect(targetLostError(PEER).message).toMatch(/^(?=.{1,128}$).*not yet fenced; check the fencing devices$/);
 });

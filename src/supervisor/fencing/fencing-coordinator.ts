@@ -1,50 +1,22 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from '../../common/clock.js';
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { EngineRefusal, withEngine } from '../../engine/client.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { isBound } from '../../fencing/arming.js';
-import {
-  decide,
-  decideConstraintTransfer,
-  isComplete,
-  type Decision,
-  type Replacement,
-  type SoloProof,
-} from '../../fencing/decide.js';
-import {
-  clearColdStart,
-  clearHotPromotion,
-  failoverProspect,
-  isStillBlocked,
-  type ColdClearance,
-  type FailoverProspect,
-  type HotClearance,
-} from '../../fencing/promotion/clearance.js';
+import { decide, isComplete, type Decision, type SoloProof } from '../../fencing/decide.js';
+import { clearHotPromotion } from '../../fencing/promotion/clearance.js';
 import { decideWatch, type Watch } from '../../fencing/decide-watch.js';
-import type { Evidence } from '../../fencing/evidence.js';
 import { explainDecision, explainEvidence, explainPromotion } from '../../fencing/explain.js';
-import { mayMergeJournal } from '../../fencing/journal-rules.js';
 import { outcomeOf, expectedOutcome, type Outcome } from '../../fencing/outcome.js';
-import { isLost } from '../../fencing/proof.js';
 import { formatToken } from '../../fencing/outdate-token.js';
-import { placeConstraint, removeConstraint } from '../../pacemaker/update-constraint.js';
+import { placeConstraint, removeConstraint, replaceConstraint } from '../../pacemaker/update-constraint.js';
 import { mayContinueEarly } from '../../fencing/witness-rules.js';
-import { checkNodeResponds, clusterView } from '../../pacemaker/dc-query.js';
+import { checkNodeResponds } from '../../pacemaker/dc-query.js';
 import { fencingRecords } from '../../pacemaker/tools.js';
 import { runUnprotected, type UnprotectedParameters } from './run-unprotected.js';
-import {
-  NO_SNAPSHOT,
-  queryCluster,
-  queryFailover,
-  queryTokens,
-  type ClusterSnapshot,
-} from '../cluster/snapshot.js';
-import type { ResourceState } from '../instance/resource-state.js';
-import type { WitnessCoordinator } from '../witness/witness-coordinator.js';
-import { dateFencings, engineEvidence } from './engine-evidence.js';
-import type { SupervisorParts } from '../cluster/parts.js';
+import { NO_SNAPSHOT, queryCluster, queryTokens } from '../cluster/snapshot.js';
+import { collectEvidence, givesUpReplica, type FencingParts } from './collect-evidence.js';
 
 interface Explanation {
   readonly seen: readonly string[];
@@ -56,16 +28,6 @@ interface Explanation {
 
 type AcknowledgeOutdate = Extract<Decision, { readonly kind: 'acknowledge-outdate' }>;
 
-/** A promotion decision that needs no further constraint change. */
-type Clearance = Exclude<
-  HotClearance | ColdClearance,
-  { readonly kind: 'place-constraint' | 'replace-constraint' }
->;
-
-/** Every cold boot retries once for this reason. It is an error only if the promote timeout has expired. */
-export const CONSTRAINT_UNVERIFIED =
-  'the new fencing constraint is not verified yet: increase the promote timeout';
-
 /** When to run the next step: immediately, after a delay, or on the next request. */
 type Pace = 'again' | 'later' | 'rest';
 
@@ -74,11 +36,9 @@ type Pace = 'again' | 'later' | 'rest';
  * attributes, state.json and the engine, so a restarted supervisor can continue at any step.
  */
 export class FencingCoordinator {
-  readonly #parts: SupervisorParts;
-  readonly #state: ResourceState;
-  readonly #witness: WitnessCoordinator;
-  /** The generation in the secondary's outdate notice. */
-  #outdateNotice: number | undefined;
+  readonly #parts: FencingParts;
+  readonly #state: FencingParts['state'];
+  readonly #witness: FencingParts['witness'];
   /** A stale constraint or outdate request may exist. */
   #needsCleanup = true;
   /** The monotonic time of the last check that found nothing stale. */
@@ -89,19 +49,10 @@ export class FencingCoordinator {
   /** The generation of the local guest that was killed because a peer took over. */
   #givenUp: number | undefined;
 
-  constructor(parts: SupervisorParts, state: ResourceState, witness: WitnessCoordinator) {
+  constructor(parts: FencingParts) {
     this.#parts = parts;
-    this.#witness = witness;
-    this.#state = state;
-  }
-
-  noteOutdateNotice(generation: number): void {
-    this.#outdateNotice = generation;
-  }
-
-  /** Whether the secondary sent an outdate notice for this generation. */
-  hasOutdateNotice(generation: number): boolean {
-    return this.#outdateNotice === generation;
+    this.#state = parts.state;
+    this.#witness = parts.witness;
   }
 
   /** Whether this engine state requires polling the cluster. */
@@ -128,7 +79,7 @@ export class FencingCoordinator {
     try {
       if (!(await this.#witness.prepareGrant())) return;
       const status = await this.#state.engineStatus();
-      const evidence = this.#evidence(status, NO_SNAPSHOT);
+      const evidence = collectEvidence(this.#parts, status, NO_SNAPSHOT);
       if (!status || !mayContinueEarly(evidence) || !(await this.#witness.keepsQuorum())) return;
       const generation = Math.max(status.generation, evidence.durable.generation) + 1;
       await this.#enterSolo(generation, status.peer.connections, 'witness');
@@ -151,7 +102,7 @@ export class FencingCoordinator {
       queryTokens(this.#parts.cluster, 'outdated'),
       fencingRecords(),
     ]);
-    const evidence = this.#evidence(status, { ...snapshot, acks });
+    const evidence = collectEvidence(this.#parts, status, { ...snapshot, acks });
     const decision = decide(evidence);
     const { resource, node } = this.#parts.launch;
     const proof = this.#solo?.generation === status?.generation ? this.#solo?.proof : undefined;
@@ -167,132 +118,23 @@ export class FencingCoordinator {
     return { seen, next, outcome, prospect: expectedOutcome(decision) ?? null };
   }
 
-  /** Decides whether the replica may be promoted. The cluster query must have started after the promote request. */
-  async checkPromotion(status: EngineStatus, snapshot: Promise<ClusterSnapshot>): Promise<Clearance> {
-    return await this.#ensureConstraint(
-      clearHotPromotion(this.#evidence(status, await snapshot), this.#parts.launch.resource),
-    );
-  }
-
-  /** Decides whether the cluster state permits a cold boot in this generation. */
-  async checkColdStart(
-    status: EngineStatus,
-    generation: number,
-    snapshot: Promise<ClusterSnapshot>,
-  ): Promise<Clearance> {
-    const evidence = this.#evidence(status, await snapshot);
-    return await this.#ensureConstraint(clearColdStart(evidence, this.#parts.launch.resource, generation));
-  }
-
-  /**
-   * Why the cluster state forbids a cold boot on this node, if it does. Changes nothing.
-   * @throws AgentError if the engine has failed. The boot gate would take a returned reason for an obstacle.
-   */
-  async whyNoColdStart(): Promise<string | undefined> {
-    const snapshot = await queryCluster(this.#parts, 'others', { max_ms: limits.cluster_tool_max_ms });
-    const evidence = this.#evidence(await this.#state.requireSession().status(), snapshot);
-    const clearance = clearColdStart(evidence, this.#parts.launch.resource, evidence.durable.generation + 1);
-    return 'reason' in clearance ? clearance.reason : undefined;
-  }
-
-  /** Whether a promote would still have to wait for another node. Changes nothing. */
-  async isPromotionBlocked(): Promise<boolean> {
-    const status = await this.#state.engineStatus();
-    if (status?.role !== 'secondary') return false;
-    const evidence = this.#evidence(status, await queryCluster(this.#parts, 'others'));
-    return isStillBlocked(evidence, this.#parts.launch.resource);
-  }
-
-  /** What a failover that does not wait for Pacemaker could do now. Changes nothing. */
-  async checkFailover(status: EngineStatus): Promise<FailoverProspect> {
-    const evidence = this.#evidence(status, await queryFailover(this.#parts));
-    return failoverProspect(evidence, this.#parts.launch.resource);
-  }
-
-  /** Starts the merge of the guest's failover journal once the old primary can no longer write. */
-  async mergeJournal(): Promise<void> {
-    // A guest that shuts down for a stop also needs the merge.
-    const { session } = this.#state.local;
-    if (!session || (await session.status()).journal?.state !== 'waiting') return;
-    const snapshot = await queryCluster(this.#parts, 'others', { max_ms: limits.cluster_tool_max_ms });
-    if (mayMergeJournal(this.#evidence(await session.status(), snapshot)))
-      await session.mergeJournal(this.#parts.paths.journal);
-  }
-
-  /** Creates the constraint if needed. The caller must then retry with new evidence. */
-  async #ensureConstraint(promotion: HotClearance | ColdClearance): Promise<Clearance> {
-    if (promotion.kind !== 'place-constraint' && promotion.kind !== 'replace-constraint') return promotion;
-    try {
-      await this.#execute(promotion, undefined);
-      return { kind: 'retry', reason: CONSTRAINT_UNVERIFIED };
-    } catch (error) {
-      // Another node won the race, or the cluster failed. The next query shows which.
-      return { kind: 'retry', reason: messageOf(error) };
-    }
-  }
-
-  /** Replaces the former primary's constraint after a switchover. Never throws. */
-  async transferConstraint(status: EngineStatus, snapshot: Promise<ClusterSnapshot>): Promise<void> {
-    let seen = await snapshot;
-    for (
-      let tries = 1;
-      !(await this.#tryTransfer(status, seen)) && tries < limits.constraint_transfer_tries;
-      tries += 1
-    ) {
-      await sleep(limits.tick_ms);
-      seen = await queryCluster(this.#parts, 'others');
-    }
-  }
-
-  /** @returns false if the cluster did not respond and the caller should retry */
-  async #tryTransfer(status: EngineStatus, snapshot: ClusterSnapshot): Promise<boolean> {
-    try {
-      const replacement = decideConstraintTransfer(this.#evidence(status, snapshot));
-      if (replacement) await this.#replaceConstraint(replacement);
-      return snapshot.cluster !== undefined;
-    } catch (error) {
-      this.#logOnce(messageOf(error));
-      return false;
-    }
-  }
-
-  async #replaceConstraint({ stale, constraint, target }: Replacement): Promise<void> {
-    const { resource } = this.#parts.launch;
-    await removeConstraint(resource, stale);
-    await placeConstraint(resource, target, constraint);
-  }
-
-  /** Whether the switchover target is fenced or about to be fenced. */
-  async isTargetLost(secondary: string): Promise<boolean> {
-    const { resource, node } = this.#parts.launch;
-    const cluster = await clusterView(resource, node, limits.dc_initial_ms).catch(() => undefined);
-    return cluster !== undefined && isLost(cluster, secondary);
-  }
-
   #watchOf(status: EngineStatus | undefined): Watch {
     const { store } = this.#parts;
     const isDown = status && (!status.peer.connected || status.peer.silent);
     store.update({ link_down_at: isDown ? (store.model.link_down_at ?? monotonic()) : undefined });
     // An earlier outdate notice does not apply to a new replica.
-    if (status?.state === 'protected' && status.peer.connected) this.#outdateNotice = undefined;
+    if (status?.state === 'protected' && status.peer.connected) store.update({ outdate_notice: undefined });
     // A node without a guest periodically checks for an orphaned constraint that bans it.
     const isBarred = status?.role !== 'primary' && monotonic() - this.#cleanedAt >= limits.orphan_check_ms;
     const isAlone = status?.role === 'primary' && status.state !== 'protected';
-    if (isBarred || isAlone || this.#givesUpReplica(status)) this.#needsCleanup = true;
+    if (isBarred || isAlone || givesUpReplica(this.#parts, status)) this.#needsCleanup = true;
     const engine = status && { state: status.state, ...status.peer };
-    const has_outdate_notice = status !== undefined && this.hasOutdateNotice(status.generation);
+    const has_outdate_notice = status !== undefined && store.model.outdate_notice === status.generation;
     const peer_runs_guest = [...this.#state.bootWatch.peers.values()].some((one) => one?.role === 'primary');
     return decideWatch({
       ...{ engine, has_outdate_notice, peer_runs_guest, needs_cleanup: this.#needsCleanup },
       ...{ awaits_promotion: this.#witness.awaitsPromotion, is_bound: isBound(this.#witness.tickets.own) },
     });
-  }
-
-  /** A demote counts on the replica. */
-  #givesUpReplica(status: EngineStatus | undefined): boolean {
-    const { unwanted_replica, operations } = this.#parts.store.model;
-    const isUnwanted = status !== undefined && unwanted_replica === status.generation;
-    return isUnwanted && operations.length === 0 && this.#state.isProtectionOff;
   }
 
   async #step(): Promise<Pace> {
@@ -304,7 +146,7 @@ export class FencingCoordinator {
     const max_ms = hasReplica ? limits.cluster_tool_ms : limits.cluster_tool_max_ms;
     const snapshot = await queryCluster(this.#parts, watch, { dc_ms: limits.dc_initial_ms, max_ms });
     const is_silence_mutual = await this.#witness.isSilenceMutual(status);
-    const evidence = { ...this.#evidence(status, snapshot), is_silence_mutual };
+    const evidence = { ...collectEvidence(this.#parts, status, snapshot), is_silence_mutual };
     const decision = decide(evidence);
     if (decision.kind === 'nothing') {
       // Cleanup requires quorum, so a check without quorum does not count.
@@ -332,7 +174,7 @@ export class FencingCoordinator {
         return;
       case 'replace-constraint':
       case 'take-over-constraint':
-        await this.#replaceConstraint(decision);
+        await replaceConstraint(resource, decision);
         return;
       case 'remove-constraint':
         // Never reuse a generation, even one that another node started.
@@ -383,7 +225,8 @@ export class FencingCoordinator {
       await this.#state.exclusively(() => this.#runUnprotected(solo));
       this.#solo = { generation, proof };
     } catch (error) {
-      if (proof === 'farewell' && error instanceof EngineRefusal) this.#outdateNotice = undefined;
+      if (proof === 'farewell' && error instanceof EngineRefusal)
+        this.#parts.store.update({ outdate_notice: undefined });
       throw error;
     }
   }
@@ -416,34 +259,6 @@ export class FencingCoordinator {
       : this.#witness.tickets.withGrant(isEarly ? 'early' : 'proven', run, isEarly || solo.proof === 'link'));
     if (isEarly) this.#parts.store.holdCibWrites(limits.cib_hold_detection_ms);
     if (!this.#parts.store.isIn('demote')) await this.#state.refresh();
-  }
-
-  #evidence(status: EngineStatus | undefined, snapshot: ClusterSnapshot): Evidence {
-    const { launch, stateStore, store } = this.#parts;
-    const { link_down_at } = store.model;
-    const { generation, owner, outdated_through, sync } = stateStore.known();
-    return {
-      ...snapshot,
-      cluster: snapshot.cluster && dateFencings(snapshot.cluster, status),
-      me: launch.node,
-      // A voting-only node never has the guest, so a cold boot needs no proof about it.
-      peers: status?.state === 'empty' ? this.#state.bootWatch.voting.others : launch.peers,
-      holder: status?.peer.node ?? undefined,
-      engine: status && engineEvidence(status, link_down_at === undefined ? 0 : monotonic() - link_down_at),
-      durable: {
-        generation,
-        owner,
-        outdated_through,
-        writable: stateStore.writable,
-        state_lost: sync === 'unknown',
-      },
-      outdate_notice: this.#outdateNotice,
-      witness: this.#witness.evidence(status, snapshot.cluster),
-      gives_up_replica: this.#givesUpReplica(status),
-      allow_unfenced: launch.allow_unfenced,
-      promoting: store.isIn('promote'),
-      boot_elsewhere: launch.boot_elsewhere,
-    };
   }
 
   /** Logs a message unless it repeats the previous one. */

@@ -12,6 +12,7 @@ import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { Element } from '../../common/xml.js';
 import type { EngineStatus } from '../../engine/messages.js';
+import { failoverProspect } from '../../fencing/promotion/clearance.js';
 import { scheduledSteps } from '../../fencing/scheduled-steps.js';
 import { isPromotedAfter } from '../../pacemaker/constraints.js';
 import { lastFencings } from '../../pacemaker/fencing-history.js';
@@ -21,33 +22,19 @@ import { areAttemptsUsedUp, fencingOptions, requestFencing } from '../../pacemak
 import { cibConfiguration, fencingHistory } from '../../pacemaker/tools.js';
 import { nextTransition } from '../../pacemaker/simulate.js';
 import type { GraphAction } from '../../pacemaker/transition-graph.js';
-import type { SupervisorParts } from '../cluster/parts.js';
-import type { FencingCoordinator } from '../fencing/fencing-coordinator.js';
-import type { ResourceState } from '../instance/resource-state.js';
-import type { WitnessCoordinator } from '../witness/witness-coordinator.js';
+import { queryFailover } from '../cluster/snapshot.js';
+import { collectEvidence, type FencingParts } from '../fencing/collect-evidence.js';
 import type { Promoter } from './promote.js';
 
 export class BusyFailover {
-  readonly #parts: SupervisorParts;
-  readonly #state: ResourceState;
-  readonly #coordinator: FencingCoordinator;
-  readonly #witness: WitnessCoordinator;
+  readonly #parts: FencingParts;
   readonly #promoter: Promoter;
   /** When each pending action was first seen, by its description. */
   #firstSeen = new Map<string, number>();
   #lastMessage = '';
 
-  constructor(
-    parts: SupervisorParts,
-    state: ResourceState,
-    coordinator: FencingCoordinator,
-    witness: WitnessCoordinator,
-    promoter: Promoter,
-  ) {
+  constructor(parts: FencingParts, promoter: Promoter) {
     this.#parts = parts;
-    this.#state = state;
-    this.#coordinator = coordinator;
-    this.#witness = witness;
     this.#promoter = promoter;
   }
 
@@ -78,17 +65,18 @@ export class BusyFailover {
    * of no earlier action, so the fencing of the primary may be the only one that shows.
    */
   async #pendingFencings(): Promise<string[]> {
-    if (this.#witness.tickets.own?.stage !== 'armed' || this.#state.local.seen?.state !== 'in-sync')
-      return [];
+    const { witness, state } = this.#parts;
+    if (witness.tickets.own?.stage !== 'armed' || state.local.seen?.state !== 'in-sync') return [];
     const records = [...lastFencings(await fencingHistory())];
     return records.flatMap(([node, { status }]) => (status === 'pending' ? [`the fencing of ${node}`] : []));
   }
 
   async #overtake(waits_for: string, pending: readonly PendingAction[]): Promise<void> {
-    const { launch, log } = this.#parts;
-    const engine = await this.#state.requireSession().status();
+    const { launch, log, state } = this.#parts;
+    const engine = await state.requireSession().status();
     const peer = engine.peer.node ?? undefined;
-    const { clone, is_peer_lost, is_promotable } = await this.#coordinator.checkFailover(engine);
+    const evidence = collectEvidence(this.#parts, engine, await queryFailover(this.#parts));
+    const { clone, is_peer_lost, is_promotable } = failoverProspect(evidence, launch.resource);
     const needsFencing = is_peer_lost && !isPending(await fencingHistory(), peer);
     if (clone === undefined || !(needsFencing || is_promotable)) return;
     // The record of an action can outlive it.

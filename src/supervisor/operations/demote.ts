@@ -17,11 +17,10 @@ import { reconnectForSwitchover } from './reconnect.js';
 import type { ShutdownPlan } from '../health/stop-unhealthy-guest.js';
 import type { EngineSession } from '../process/engine-session.js';
 import { offeredScore } from '../model/score-attribute.js';
-import type { FencingCoordinator } from '../fencing/fencing-coordinator.js';
 import { diskFailoverTarget } from '../health/hanging-disks.js';
-import type { ResourceState } from '../instance/resource-state.js';
 import type { SettingsReconciler } from '../settings/settings-reconciler.js';
-import type { SupervisorParts } from '../cluster/parts.js';
+import type { FencingParts } from '../fencing/collect-evidence.js';
+import { mergeJournal } from '../fencing/merge-journal.js';
 
 /** `is_final`: no node will be promoted. A replica would only let the nodes pass the guest back and forth. */
 type DemotePlan = ShutdownPlan & { readonly is_final?: boolean };
@@ -32,23 +31,16 @@ type Demotion = DemotePlan & { readonly leave: () => void };
 /** Runs the demote operation. It occupies the queue and may wait for fencing steps, which run concurrently. */
 export class Demoter {
   readonly #postponed: PostponedDemote;
-  readonly #parts: SupervisorParts;
-  readonly #state: ResourceState;
-  readonly #coordinator: FencingCoordinator;
+  readonly #parts: FencingParts;
+  readonly #state: FencingParts['state'];
   readonly #settings: SettingsReconciler;
   /** The generation in which the guest powered off. */
   #endedGeneration: number | undefined;
 
-  constructor(
-    parts: SupervisorParts,
-    state: ResourceState,
-    coordinator: FencingCoordinator,
-    settings: SettingsReconciler,
-  ) {
-    this.#postponed = new PostponedDemote(parts, state);
+  constructor(parts: FencingParts, settings: SettingsReconciler) {
+    this.#postponed = new PostponedDemote(parts);
     this.#parts = parts;
-    this.#state = state;
-    this.#coordinator = coordinator;
+    this.#state = parts.state;
     this.#settings = settings;
   }
 
@@ -222,7 +214,7 @@ export class Demoter {
       [, swapGeneration] = await Promise.all([
         this.#state.dropScore(),
         chooseSwapGeneration(cluster, engine.peer.node, stateStore.known().generation),
-        awaitTarget(session, this.#coordinator, monotonic() + (until.end - monotonic()) / 2),
+        awaitTarget(session, this.#parts.launch, monotonic() + (until.end - monotonic()) / 2),
       ]);
     }
     const mayGetReplica = !engine.journal || (await this.#mayGetReplicaAfterMerge(session));
@@ -240,7 +232,7 @@ export class Demoter {
     const hasInstance = (peer: string) => parseNodeState(states.get(peer))?.role === 'secondary';
     if (states.has(launch.node) && !launch.peers.some(hasInstance)) return false;
     // The fencing may have ended since the last poll.
-    await this.#coordinator.mergeJournal();
+    await mergeJournal(this.#parts);
     return (await session.status()).journal?.state !== 'waiting';
   }
 

@@ -19,18 +19,15 @@ import { controllerState, IDLE, requestProbe } from '../../pacemaker/report-fail
 import { simulate } from '../../pacemaker/simulate.js';
 import { cibConfiguration } from '../../pacemaker/tools.js';
 import { recordPromoted } from '../../pacemaker/workarounds/stale-monitor.js';
-import type { SupervisorParts } from '../cluster/parts.js';
-import type { ResourceState } from '../instance/resource-state.js';
+import type { FencingParts } from '../fencing/collect-evidence.js';
 
 export class PostponedDemote {
-  readonly #parts: SupervisorParts;
-  readonly #state: ResourceState;
+  readonly #parts: FencingParts;
   /** A new supervisor may have missed a sync. */
   #syncSeenAt = monotonic();
 
-  constructor(parts: SupervisorParts, state: ResourceState) {
+  constructor(parts: FencingParts) {
     this.#parts = parts;
-    this.#state = state;
   }
 
   /**
@@ -76,7 +73,7 @@ export class PostponedDemote {
   /** A scheduler that does not answer is no reason to end the guest. */
   async #decide(timeout_ms: number): Promise<'demote' | 'wait' | 'postpone'> {
     const { launch, store, log } = this.#parts;
-    const { state } = await this.#state.requireSession().status();
+    const { state } = await this.#parts.state.requireSession().status();
     if (state === 'syncing') this.#syncSeenAt = monotonic();
     else if (state !== 'solo' && state !== 'frozen') return 'demote';
     // The engine reconnects by itself after an interruption.

@@ -17,11 +17,11 @@ import {
 import type { DurableState } from '../../state/durable-state.js';
 import { BlockedPromotion, PromotionWait } from './blocked-promotion.js';
 import { resumeGuest } from '../instance/resume-guest.js';
-import { CONSTRAINT_UNVERIFIED, type FencingCoordinator } from '../fencing/fencing-coordinator.js';
+import { isStillBlocked } from '../../fencing/promotion/clearance.js';
+import { collectEvidence, type FencingParts } from '../fencing/collect-evidence.js';
+import { checkPromotion, CONSTRAINT_UNVERIFIED } from '../fencing/promotion-checks.js';
+import { transferConstraint } from '../fencing/transfer-constraint.js';
 import { queryCluster, queryFailover, type ClusterSnapshot } from '../cluster/snapshot.js';
-import type { ResourceState } from '../instance/resource-state.js';
-import type { WitnessCoordinator } from '../witness/witness-coordinator.js';
-import type { SupervisorParts } from '../cluster/parts.js';
 
 /** `already`: the guest runs here. */
 export type Promoted = 'hot' | 'cold' | 'already';
@@ -36,23 +36,14 @@ const RETRY_DELAYS = new Map<string | undefined, number>([
 
 /** Runs the promote operation, from the cluster query until the guest runs. */
 export class Promoter {
-  readonly #parts: SupervisorParts;
-  readonly #state: ResourceState;
-  readonly #coordinator: FencingCoordinator;
-  readonly #witness: WitnessCoordinator;
+  readonly #parts: FencingParts;
+  readonly #state: FencingParts['state'];
   /** The last attempt of the current promote was eligible for a cold boot. */
   #isCold = false;
 
-  constructor(
-    parts: SupervisorParts,
-    state: ResourceState,
-    coordinator: FencingCoordinator,
-    witness: WitnessCoordinator,
-  ) {
-    this.#witness = witness;
+  constructor(parts: FencingParts) {
     this.#parts = parts;
-    this.#state = state;
-    this.#coordinator = coordinator;
+    this.#state = parts.state;
   }
 
   promote(timeoutMs: number): Promise<Promoted> {
@@ -148,7 +139,11 @@ export class Promoter {
 
   /** Offers the score again once the obstacle is gone. */
   async checkBlocked(): Promise<void> {
-    if (this.#parts.store.isActive && (await this.#coordinator.isPromotionBlocked())) return;
+    const status = this.#parts.store.isActive ? await this.#state.engineStatus() : undefined;
+    if (status?.role === 'secondary') {
+      const evidence = collectEvidence(this.#parts, status, await queryCluster(this.#parts, 'others'));
+      if (isStillBlocked(evidence, this.#parts.launch.resource)) return;
+    }
     await this.#state.queue.run(() => this.#state.refresh()).catch(() => undefined);
     this.#parts.store.update({ blocked_at: undefined });
   }
@@ -208,7 +203,7 @@ export class Promoter {
     const isAnswered = engine.state !== 'empty' || (await this.#state.bootWatch.query());
     const decision = this.#decide(engine, durable);
     if (decision.kind === 'already') {
-      if (wasPending) void this.#coordinator.transferConstraint(engine, snapshot);
+      if (wasPending) void transferConstraint(this.#parts, engine, snapshot);
       return 'already';
     }
     if (decision.kind === 'refuse')
@@ -242,20 +237,21 @@ export class Promoter {
     unfenced: string | undefined,
     timeoutMs: number,
   ): Promise<void> {
-    const [session, { stateStore }, { tickets }] = [this.#state.requireSession(), this.#parts, this.#witness];
+    const session = this.#state.requireSession();
+    const { stateStore, witness } = this.#parts;
     const begun = { generation, sync };
     if (unfenced === undefined) {
-      this.#witness.reportLatePromotion();
+      witness.reportLatePromotion();
       // Only a parked guest needs its journal. That of an interrupted promotion would overwrite later writes.
       const late = engine.state === 'parked' ? begun : { ...begun, journal: undefined };
       const resume = () => resumeGuest(session, stateStore, late, timeoutMs);
       // A primary that has handed the guest over cannot use the grant.
-      await (engine.state === 'in-sync' ? tickets.withGrant('proven', resume) : resume());
+      await (engine.state === 'in-sync' ? witness.tickets.withGrant('proven', resume) : resume());
       return;
     }
     await this.#state.journal.resumeWith(engine, (journal) => {
       const early = { ...begun, outdated_through: engine.generation, journal: journal && engine.generation };
-      return tickets.withGrant('early', () =>
+      return witness.tickets.withGrant('early', () =>
         resumeGuest(session, stateStore, early, timeoutMs, { journal }),
       );
     });
@@ -273,9 +269,8 @@ export class Promoter {
     engine: EngineStatus,
     snapshot: Promise<ClusterSnapshot>,
   ): Promise<string | undefined> {
-    const promotion = await (kind === 'cold'
-      ? this.#coordinator.checkColdStart(engine, generation, snapshot)
-      : this.#coordinator.checkPromotion(engine, snapshot));
+    const coldGeneration = kind === 'cold' ? generation : undefined;
+    const promotion = await checkPromotion(this.#parts, engine, await snapshot, coldGeneration);
     if (promotion.kind === 'allow') return 'unfenced' in promotion ? promotion.unfenced : undefined;
     if (promotion.kind === 'retry' && promotion.blocker)
       throw new BlockedPromotion(promotion.reason, promotion.blocker);

@@ -7,7 +7,7 @@ import { askToPowerOff, hasPoweredOff, type ShutdownMode } from '../../engine/po
 import { nextGeneration } from '../../fencing/promotion/decide-promotion.js';
 import type { EngineSession } from '../process/engine-session.js';
 import { resumeGuest } from '../instance/resume-guest.js';
-import type { StateStore } from '../../state/store.js';
+import type { SupervisorParts } from '../cluster/parts.js';
 
 /**
  * The states in which this node holds the only copy, paused. Pacemaker demotes before it stops, so a VM that is
@@ -52,13 +52,6 @@ async function askDespiteDemote(
   return true;
 }
 
-export interface ShutdownParts {
-  readonly stateStore: StateStore;
-  readonly log: Logger;
-  /** Whether the secondary sent an outdate notice for this generation. */
-  readonly hasOutdateNotice: (generation: number) => boolean;
-}
-
 /**
  * Gracefully shuts down a guest whose only copy is on this node. The caller stops the engine next, even after an
  * error or timeout.
@@ -66,7 +59,7 @@ export interface ShutdownParts {
  */
 export async function shutDownGuest(
   session: EngineSession,
-  { stateStore, log, hasOutdateNotice }: ShutdownParts,
+  { stateStore, store, log }: Pick<SupervisorParts, 'stateStore' | 'store' | 'log'>,
   deadline: number,
   isAsked: boolean,
   mode: ShutdownMode = 'acpi',
@@ -96,7 +89,7 @@ export async function shutDownGuest(
     }
     // Pacemaker stops both nodes concurrently. The guest's final output must not wait for a stopped secondary.
     const releaseOutput = async ({ state, generation }: EngineStatus) => {
-      if (state !== 'frozen' || !hasOutdateNotice(generation)) return;
+      if (state !== 'frozen' || store.model.outdate_notice !== generation) return;
       const next = Math.max(generation, stateStore.known().generation) + 1;
       await stateStore.beginGeneration({ generation: next, sync: 'solo' }, () =>
         session.enterSolo(next, undefined),

@@ -3,7 +3,6 @@
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { hasPendingSigterm } from '../../common/process-identity.js';
-import type { FencingCoordinator } from '../fencing/fencing-coordinator.js';
 import type { EngineSession } from '../process/engine-session.js';
 import type { ResourceState } from '../instance/resource-state.js';
 import { valuesInEffect } from '../cluster/values-in-effect.js';
@@ -13,19 +12,12 @@ import type { Stopper } from './stop.js';
 export class SigtermWatch {
   readonly #parts: SupervisorParts;
   readonly #state: ResourceState;
-  readonly #coordinator: FencingCoordinator;
   readonly #stopper: Stopper;
   #result: Promise<boolean> | undefined;
 
-  constructor(
-    parts: SupervisorParts,
-    state: ResourceState,
-    coordinator: FencingCoordinator,
-    stopper: Stopper,
-  ) {
+  constructor(parts: SupervisorParts, state: ResourceState, stopper: Stopper) {
     this.#parts = parts;
     this.#state = state;
-    this.#coordinator = coordinator;
     this.#stopper = stopper;
   }
 
@@ -49,7 +41,7 @@ export class SigtermWatch {
     const mayHaveReplica =
       !engine ||
       (['protected', 'frozen'].includes(engine.state) &&
-        !this.#coordinator.hasOutdateNotice(engine.generation));
+        this.#parts.store.model.outdate_notice !== engine.generation);
     // A shutdown of the guest would end its replica too. After a kill, Pacemaker can promote that replica.
     if (!this.#parts.store.isIn('stop') && mayHaveReplica) {
       this.#state.abandon(new AgentError('engine-failed', 'the engine or QEMU received SIGTERM'));

@@ -1,32 +1,18 @@
 import { monotonic } from '../../common/clock.js';
 import { limits } from '../../common/limits.js';
 import type { ShutdownMode } from '../../engine/power-off.js';
-import type { FencingCoordinator } from '../fencing/fencing-coordinator.js';
-import type { ResourceState } from '../instance/resource-state.js';
 import { awaitMerge } from '../journal/await-merge.js';
 import { requestEarlyShutdown, shutDownGuest } from './shut-down-guest.js';
 import { stopEngine } from './stop-engine.js';
-import type { SupervisorParts } from '../cluster/parts.js';
-import type { WitnessCoordinator } from '../witness/witness-coordinator.js';
+import type { FencingParts } from '../fencing/collect-evidence.js';
 
 /** Runs the stop operation, after the operations that are already queued. */
 export class Stopper {
-  readonly #parts: SupervisorParts;
-  readonly #state: ResourceState;
-  readonly #coordinator: FencingCoordinator;
-  readonly #witness: WitnessCoordinator;
+  readonly #parts: FencingParts;
   #stopped: Promise<void> | undefined;
 
-  constructor(
-    parts: SupervisorParts,
-    state: ResourceState,
-    coordinator: FencingCoordinator,
-    witness: WitnessCoordinator,
-  ) {
-    this.#witness = witness;
+  constructor(parts: FencingParts) {
     this.#parts = parts;
-    this.#state = state;
-    this.#coordinator = coordinator;
   }
 
   /**
@@ -43,7 +29,8 @@ export class Stopper {
 
   #stop(shutdownMs: number, mode: ShutdownMode): Promise<void> {
     const deadline = monotonic() + shutdownMs;
-    const [{ store, attributes, log }, { local, cleanup }] = [this.#parts, this.#state];
+    const { store, attributes, log, state, witness } = this.#parts;
+    const { local, cleanup } = state;
     // Do not abandon a command that an earlier stop has sent.
     if (!store.isIn('stop')) local.session?.abandonCommand();
     store.begin('stop');
@@ -55,17 +42,14 @@ export class Stopper {
       if (store.model.phase === 'running' && session && shutdownMs > 0)
         asked = requestEarlyShutdown(session, log, mode);
     }, limits.slow_request_ms);
-    return this.#state.queue.run(async () => {
+    return state.queue.run(async () => {
       clearTimeout(early);
       const isAsked = await asked;
       const wasLost = store.model.phase === 'lost';
       store.update({ phase: 'stopping' });
       const { session } = local;
       if (session) {
-        if (shutdownMs > 0 && !wasLost) {
-          const hasOutdateNotice = (generation: number) => this.#coordinator.hasOutdateNotice(generation);
-          await shutDownGuest(session, { ...this.#parts, hasOutdateNotice }, deadline, isAsked, mode);
-        }
+        if (shutdownMs > 0 && !wasLost) await shutDownGuest(session, this.#parts, deadline, isAsked, mode);
         if (!wasLost) await awaitMerge(session, deadline);
         const graceful = await stopEngine(session, this.#parts, local);
         if (graceful) local.noteWritesSettled();
@@ -74,8 +58,8 @@ export class Stopper {
         if (cleanup.areGone) local.notePromoted(false);
         await local.record();
       }
-      await Promise.all([attributes.settle(), this.#state.withdrawRequest(), this.#state.bootWatch.stop()]);
-      await this.#witness.withdraw();
+      await Promise.all([attributes.settle(), state.withdrawRequest(), state.bootWatch.stop()]);
+      await witness.withdraw();
       log.info('stopped');
     });
   }

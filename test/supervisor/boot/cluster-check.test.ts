@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
 import { AgentError } from '../../../src/common/error.js';
-import { FencingCoordinator } from '../../../src/supervisor/fencing/fencing-coordinator.js';
+import { whyNoColdStart } from '../../../src/supervisor/fencing/promotion-checks.js';
 
 vi.mock('../../../src/supervisor/cluster/snapshot.js', async (original) => {
   const actual = await original<{ NO_SNAPSHOT: object }>();
@@ -22,6 +22,5 @@ test('an engine that dies during the cluster query is not a boot obstacle', asyn
     },
   };
   const witness = { evidence: () => undefined };
-  const coordinator = new FencingCoordinator(parts as never, lost as never, witness as never);
-  await expect(coordinator.whyNoColdStart()).rejects.toBe(failure);
+  await expect(whyNoColdStart({ ...parts, state: lost, witness } as never)).rejects.toBe(failure);
 });

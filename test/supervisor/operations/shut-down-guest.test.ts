@@ -5,6 +5,7 @@ import { EngineRefusal } from '../../../src/engine/client.js';
 import type { EngineState } from '../../../src/engine/messages.js';
 import type { EngineSession } from '../../../src/supervisor/process/engine-session.js';
 import type { StateStore } from '../../../src/state/store.js';
+import { Store } from '../../../src/supervisor/model/store.js';
 import { shutDownGuest } from '../../../src/supervisor/operations/shut-down-guest.js';
 
 test('a guest resumed by an abandoned promote is still shut down', async () => {
@@ -23,7 +24,7 @@ test('a guest resumed by an abandoned promote is still shut down', async () => {
   const parts = {
     stateStore: stateStore as unknown as StateStore,
     log: pino({ level: 'silent' }),
-    hasOutdateNotice: () => false,
+    store: new Store(),
   };
   await shutDownGuest(session as unknown as EngineSession, parts, monotonic() + 30_000, false);
   expect(pressPowerButton).toHaveBeenCalledOnce();
@@ -54,7 +55,7 @@ test.each(['refuses', 'accepts'])(
     const parts = {
       stateStore: stateStore as unknown as StateStore,
       log: pino({ level: 'silent' }),
-      hasOutdateNotice: () => false,
+      store: new Store(),
     };
     await shutDownGuest(session as unknown as EngineSession, parts, monotonic() + 30_000, false);
     expect(state).toBe('ended');
@@ -80,7 +81,7 @@ test('output during shutdown does not wait for a stopped secondary', async () =>
   const parts = {
     stateStore: stateStore as unknown as StateStore,
     log: pino({ level: 'silent' }),
-    hasOutdateNotice: (generation: number) => generation === 3,
+    store: { model: { outdate_notice: 3 } } as Store,
   };
   await shutDownGuest(session as unknown as EngineSession, parts, monotonic() + 30_000, true);
   expect(begun).toHaveBeenCalledExactlyOnceWith({ generation: 4, sync: 'solo' });

@@ -19,14 +19,15 @@ test.for([
   async ([state, hasNotice, isClean]) => {
     const [stop, abandon] = [vi.fn(() => Promise.resolve()), vi.fn()];
     const session = { engine: {}, status: () => Promise.resolve({ state, generation: 3 }) };
+    const store = new Store();
+    if (hasNotice) store.update({ outdate_notice: 3 });
     const watch = new SigtermWatch(
       {
-        store: new Store(),
+        store,
         log: pino({ level: 'silent' }),
         paths: pathsOf('vm1', { KEMARI_RUN_DIR: '/nonexistent' }),
       } as never,
       { local: { session }, queue: new SerialQueue(), abandon } as never,
-      { hasOutdateNotice: (generation: number) => hasNotice && generation === 3 } as never,
       { stop } as never,
     );
     expect(await Promise.all([watch.check(), watch.check()])).toEqual([isClean, isClean]);

@@ -48,7 +48,7 @@ async function demotion(state: string, age_s: number): Promise<string | undefine
     health: { stopIfUnhealthy: done, forget: done },
     local: { seen: engine, session: { demote }, observe: () => Promise.resolve(engine), notePromoted: done },
   };
-  await new Demoter(parts as never, instance as never, {} as never, {} as never).demoteIfUnwanted();
+  await new Demoter({ ...parts, state: instance } as never, {} as never).demoteIfUnwanted();
   return command;
 }
 
