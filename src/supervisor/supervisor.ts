@@ -13,6 +13,7 @@ import type { StatusReply } from './client/status-reply.js';
 import { checkCibSettings, watchCibFile } from './cluster/cib-settings.js';
 import type { SupervisorParts } from './cluster/parts.js';
 import { checkProbeRecord, prepareProbe } from './cluster/scheduler-guard.js';
+import { endHungReplica } from './fencing/end-hung-replica.js';
 import { FencingCoordinator } from './fencing/fencing-coordinator.js';
 import { mergeJournal } from './fencing/merge-journal.js';
 import { whyNoColdStart } from './fencing/promotion-checks.js';
@@ -87,6 +88,7 @@ export class Supervisor {
       },
       grant: () => coordinator.continueEarly(),
       fencing: () => coordinator.runSteps(),
+      hung: () => endHungReplica(fencing),
       blocked: () => this.#promoter.checkBlocked(),
       busy: () => busyFailover.step(),
       unpromoted: () => this.#demoter.demoteIfUnwanted(),

@@ -169,7 +169,11 @@ export class ResourceState {
   async refresh(max_age_ms = 0): Promise<void> {
     const { session } = this.local;
     if (this.#phase !== 'running' || !session) return;
-    const engine = await this.local.observe(session);
+    const engine = await this.local.observe(session).catch((error: unknown) => {
+      this.#parts.store.update({ is_engine_hung: toAgentError(error, 'protocol').code === 'timeout' });
+      throw error;
+    });
+    this.#parts.store.update({ is_engine_hung: engine.data_thread_idle_ms > limits.status_ms });
     this.network.see(session, engine, this.local.wasPromoted);
     this.replica.check(session, engine);
     this.#markEmpty(engine.state === 'empty');

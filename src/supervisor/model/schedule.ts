@@ -52,6 +52,8 @@ export const SCHEDULE = {
     if (fencing === 'waiting') return last.ended_at + fencingPollMs(link_down_at ?? now, now);
     return fencing === 'due' ? -Infinity : Infinity;
   },
+  hung: (model, last) =>
+    model.is_engine_hung && isActive(model) ? last.ended_at + limits.tick_ms : Infinity,
   blocked: ({ blocked_at }, last, now) => after(blocked_at, last, fencingPollMs(blocked_at ?? now, now)),
   /** A slow run lengthens the pause, so that the queries of many VMs leave CPU time for their guests. */
   busy(model, { began_at, ended_at }, now) {

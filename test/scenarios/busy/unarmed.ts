@@ -96,6 +96,23 @@ export function unarmedScenarios(debian?: string): void {
     await convergesOn(guest, primary);
   });
 
+  test.for(['idle', 'busy'])(
+    "the supervisor ends the secondary's hung engine while Pacemaker is %s",
+    async (load) => {
+      const traffic = await startTraffic(guest);
+      const kills = async () => (await guest.supervisorLogs()).split('the engine hangs: killed it').length;
+      const before = await kills();
+      const hang = async (pair: Pair) => {
+        await signal({ ...pair, guest, traffic }, 'secondary', 'engine', 'STOP');
+        await continuesOn(guest, pair.primary, traffic);
+      };
+      const pair = await withDcOn(guest, 'secondary');
+      await (load === 'busy' ? duringSlowAction(guest.lab, pair.primary, () => hang(pair)) : hang(pair));
+      expect(await kills()).toBeGreaterThan(before);
+      await convergesOn(guest, pair.primary);
+    },
+  );
+
   test('the guest continues when the sync link fails', async () => {
     const traffic = await startTraffic(guest);
     const { primary } = await whileBusy('secondary', async ({ primary }) => {

@@ -1,0 +1,34 @@
+// A hung engine on the secondary cannot discard its replica, so the primary's output waits until Pacemaker stops that engine.
+// The supervisor kills it instead, on the evidence on which it would discard the replica. The fencing steps for a dead engine
+// then acknowledge the primary's outdate request.
+import { AgentError } from '../../common/error.js';
+import { limits } from '../../common/limits.js';
+import { decide } from '../../fencing/decide.js';
+import { checkNodeResponds } from '../../pacemaker/dc-query.js';
+import { queryCluster } from '../cluster/snapshot.js';
+import { collectEvidence, type FencingParts } from './collect-evidence.js';
+
+export async function endHungReplica(parts: FencingParts): Promise<void> {
+  const { store, state } = parts;
+  const { seen, session } = state.local;
+  if (seen?.state !== 'in-sync') return;
+  const snapshot = await queryCluster(parts, 'constraint', { dc_ms: limits.dc_initial_ms });
+  const disconnected = { ...seen, peer: { ...seen.peer, connected: false } };
+  const decision = decide(collectEvidence(parts, disconnected, snapshot));
+  if (decision.kind !== 'acknowledge-outdate') return;
+  // If the requester has died, the replica is the last copy, and its engine may still recover.
+  await checkNodeResponds(decision.requester);
+  if (
+    !store.model.is_engine_hung ||
+    state.local.seen?.state !== 'in-sync' ||
+    store.model.operations.length > 0
+  )
+    return;
+  state.abandon(
+    new AgentError('engine-failed', `the engine hangs: killed it so that ${decision.requester} can continue`),
+  );
+  // The cleanup is queued behind a request to that engine.
+  await session?.kill();
+  await state.queue.run(() => Promise.resolve());
+  store.watchFencing();
+}

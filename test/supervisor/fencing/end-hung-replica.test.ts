@@ -1,0 +1,49 @@
+import { expect, test, vi } from 'vitest';
+import { SerialQueue } from '../../../src/common/serial-queue.js';
+import { decide, type Decision } from '../../../src/fencing/decide.js';
+import { checkNodeResponds } from '../../../src/pacemaker/dc-query.js';
+import { endHungReplica } from '../../../src/supervisor/fencing/end-hung-replica.js';
+import { Store } from '../../../src/supervisor/model/store.js';
+
+vi.mock('../../../src/fencing/decide.js');
+vi.mock('../../../src/pacemaker/dc-query.js');
+vi.mock('../../../src/supervisor/cluster/snapshot.js');
+vi.mock('../../../src/supervisor/fencing/collect-evidence.js');
+
+const REQUEST: Decision = {
+  kind: 'acknowledge-outdate',
+  last_copy: true,
+  requester: 'n1',
+  token: { through: 2, engine_id: 'e' },
+};
+const nothing = () => undefined;
+const primaryDies = () => {
+  throw new Error('n1 does not answer');
+};
+const engineRecovers = (store: Store) => {
+  store.update({ is_engine_hung: false });
+};
+
+test.for<[string, string, Decision, (store: Store) => unknown, boolean]>([
+  ['a live primary asks', 'in-sync', REQUEST, nothing, true],
+  ['no primary asks', 'in-sync', { kind: 'nothing' }, nothing, false],
+  ['the primary has died', 'in-sync', REQUEST, primaryDies, false],
+  ['the engine recovers', 'in-sync', REQUEST, engineRecovers, false],
+  ['a promote begins', 'in-sync', REQUEST, (store) => store.begin('promote'), false],
+  ['the engine has the paused guest', 'parked', REQUEST, nothing, false],
+])('whether a hung engine is killed if %s', async ([, state, decision, duringCheck, expected]) => {
+  const store = new Store();
+  store.update({ is_engine_hung: true });
+  vi.mocked(decide).mockReturnValue(decision);
+  vi.mocked(checkNodeResponds).mockImplementation(async () => {
+    await duringCheck(store);
+  });
+  const kill = vi.fn();
+  const instance = {
+    local: { seen: { state }, session: { kill } },
+    queue: new SerialQueue(),
+    abandon: vi.fn(),
+  };
+  await Promise.allSettled([endHungReplica({ store, state: instance } as never)]);
+  expect(kill.mock.calls.length > 0).toBe(expected);
+});
