@@ -12,8 +12,7 @@ import { destroyOrphanedDomains, noRunDirError, isEngineAlive } from './orphans.
 import { killHungSupervisor, ensureSupervisor } from '../supervisor/client/await-supervisor.js';
 import { restoreSettings } from './complete-settings.js';
 import { contextOf, wasStarted } from './context.js';
-import { isForced } from './force-stop.js';
-import { withShutdownMode } from './shutdown-mode.js';
+import { isForced, withShutdownMode } from './shutdown-mode.js';
 import { readStartFailure } from '../pacemaker/workarounds/start-failure.js';
 import { withoutRejected } from './without-rejected.js';
 

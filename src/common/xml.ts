@@ -250,3 +250,8 @@ export function descendants(element: Element, name: string): Element[] {
   element.children.forEach(visit);
   return found;
 }
+
+/** Escapes text for an attribute value. A parser would turn a literal tab or line feed into a space. */
+export function escapeAttribute(text: string): string {
+  return text.replace(/[<>&"'\n\t]/g, (sign) => `&#${sign.charCodeAt(0)};`);
+}

@@ -1,5 +1,5 @@
 import { attributeName } from '../common/node-attributes.js';
-import { descendants, type Element } from '../common/xml.js';
+import { descendants, escapeAttribute, type Element } from '../common/xml.js';
 
 /**
  * The fencing constraint: a location constraint that bans promotion on every node with an older generation, except the
@@ -36,9 +36,9 @@ export function formatConstraint(resource: string, target: string, constraint: F
   const rule = ruleId(resource, constraint);
   const attribute = attributeName('generation', resource);
   // Node names may contain XML metacharacters.
-  return `<rsc_location id="${constraintId(resource)}" rsc="${escape(target)}">
+  return `<rsc_location id="${constraintId(resource)}" rsc="${escapeAttribute(target)}">
   <rule id="${rule}" role="Promoted" score="-INFINITY" boolean-op="and">
-    <expression id="${rule}-owner" attribute="#uname" operation="ne" value="${escape(constraint.owner)}"/>
+    <expression id="${rule}-owner" attribute="#uname" operation="ne" value="${escapeAttribute(constraint.owner)}"/>
     <rule id="${rule}-older" boolean-op="or" score="0">
       <expression id="${rule}-unknown" attribute="${attribute}" operation="not_defined"/>
       <expression id="${rule}-less" attribute="${attribute}" operation="lt" type="number" value="${constraint.generation}"/>
@@ -73,8 +73,4 @@ export function sameConstraint(one: FencingConstraint, other: FencingConstraint)
   return (
     one.owner === other.owner && one.generation === other.generation && one.engine_id === other.engine_id
   );
-}
-
-function escape(text: string): string {
-  return text.replace(/[<>&"']/g, (sign) => `&#${sign.charCodeAt(0)};`);
 }

@@ -7,7 +7,7 @@
 // Infinite stickiness ties with any preference, and does not affect the promotion. The operator can lower the stickiness, and a
 // push can delete it. The only copy of a guest therefore also publishes an infinite promotion score. A protected primary never
 // does, because that score would block a move.
-import { descendants, type Element } from '../common/xml.js';
+import { descendants, escapeAttribute, type Element } from '../common/xml.js';
 import { isYes } from './cib.js';
 import { isPrimaryMonitor, readResourceSettings, type ResourceSettings } from './resource-settings.js';
 import { idOf } from './resources.js';
@@ -124,8 +124,7 @@ function elementXml({
   attributes,
   children,
 }: Pick<Element, 'name' | 'attributes' | 'children'>): string {
-  const escape = (text: string) => text.replace(/[<>&"\n\t]/g, (sign) => `&#${sign.charCodeAt(0)};`);
-  const pairs = [...attributes].map(([key, value]) => ` ${key}="${escape(value)}"`);
+  const pairs = [...attributes].map(([key, value]) => ` ${key}="${escapeAttribute(value)}"`);
   return `<${name}${pairs.join('')}>${children.map(elementXml).join('')}</${name}>`;
 }
 

@@ -166,48 +166,25 @@ export async function hasQuorum(): Promise<boolean> {
   }
 }
 
+/** Makes a function that sets a node attribute with the arguments of attrd_updater that `argsOf` returns. */
+function attributeSetter(argsOf: (target: readonly string[], value: string) => readonly string[]) {
+  return async (name: string, node: string, value: string, timeout_ms?: number): Promise<void> => {
+    const args = argsOf(['-n', name, '-N', node], toAscii(value));
+    await tool('attrd_updater', args, limits.cib_bytes, timeout_ms);
+  };
+}
+
 /**
  * Sets a transient node attribute, which is deleted when the node leaves. `master-NAME` is the promotion score of
  * resource NAME in Pacemaker 1.0 to 3.x.
  */
-export async function setAttribute(
-  name: string,
-  node: string,
-  value: string,
-  timeout_ms?: number,
-): Promise<void> {
-  await tool('attrd_updater', ['-n', name, '-N', node, '-U', toAscii(value)], limits.cib_bytes, timeout_ms);
-}
+export const setAttribute = attributeSetter((target, value) => [...target, '-U', value]);
 
 /** Sets an attribute with a delay, which keeps the CIB write out of a failover. */
-export async function setDampenedAttribute(
-  name: string,
-  node: string,
-  value: string,
-  timeout_ms?: number,
-): Promise<void> {
-  await tool(
-    'attrd_updater',
-    ['-n', name, '-N', node, '-B', toAscii(value), '-d', '3s'],
-    limits.cib_bytes,
-    timeout_ms,
-  );
-}
+export const setDampenedAttribute = attributeSetter((target, value) => [...target, '-B', value, '-d', '3s']);
 
 /** Sets a private attribute. It is not written to the CIB, so a change does not abort a transition. */
-export async function setPrivateAttribute(
-  name: string,
-  node: string,
-  value: string,
-  timeout_ms?: number,
-): Promise<void> {
-  await tool(
-    'attrd_updater',
-    ['-p', '-n', name, '-N', node, '-U', toAscii(value)],
-    limits.cib_bytes,
-    timeout_ms,
-  );
-}
+export const setPrivateAttribute = attributeSetter((target, value) => ['-p', ...target, '-U', value]);
 
 /** Also succeeds if the attribute does not exist. */
 export async function deleteAttribute(name: string, node: string, timeout_ms?: number): Promise<void> {

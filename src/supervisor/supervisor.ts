@@ -215,7 +215,7 @@ export class Supervisor {
     if (event.event === 'state') state.health.see(event);
     if (event.event === 'state' && event.state === 'handed-over') this.#promoter.resumeEarly();
     if (event.event === 'peer-outdated') store.update({ outdate_notice: event.generation });
-    if (event.event === 'guest-ended') this.#demoter.noteEnded(event.generation);
+    if (event.event === 'guest-ended') store.update({ ended_generation: event.generation });
     if (event.event === 'fatal') {
       if (event.disks_refuse) state.local.noteWritesSettled();
       return;

@@ -14,7 +14,7 @@
 //
 // Pacemaker versions: before 2.1.7. Later versions restart the instance too, but they undo these edits, so the
 // supervisor makes none there.
-import { descendants, type Element } from '../../common/xml.js';
+import { descendants, escapeAttribute, type Element } from '../../common/xml.js';
 import { limits } from '../../common/limits.js';
 import { parseCib } from '../cib.js';
 import { keepsHistoryEdits } from '../dc-version.js';
@@ -49,8 +49,7 @@ function historyPath(resource: string, node: string): string {
 }
 
 function recordXml(attributes: Iterable<readonly [string, string]>): string {
-  const escape = (text: string) => text.replace(/[<>&"]/g, (sign) => `&#${sign.charCodeAt(0)};`);
-  return `<lrm_rsc_op ${[...attributes].map(([name, value]) => `${name}="${escape(value)}"`).join(' ')}/>`;
+  return `<lrm_rsc_op ${[...attributes].map(([name, value]) => `${name}="${escapeAttribute(value)}"`).join(' ')}/>`;
 }
 
 const isPending = ({ attributes }: Element) => attributes.get('op-status') === PENDING;

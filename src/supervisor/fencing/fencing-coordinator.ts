@@ -1,6 +1,7 @@
 import { monotonic } from '../../common/clock.js';
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
+import { skipRepeats } from '../../common/skip-repeats.js';
 import { EngineRefusal, withEngine } from '../../engine/client.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { isBound } from '../../fencing/arming.js';
@@ -43,7 +44,9 @@ export class FencingCoordinator {
   #needsCleanup = true;
   /** The monotonic time of the last check that found nothing stale. */
   #cleanedAt = 0;
-  #lastMessage = '';
+  readonly #logOnce = skipRepeats((guardian) => {
+    this.#parts.log.info({ guardian }, 'fencing step');
+  });
   /** The proof on which the guest runs unprotected in this generation. */
   #solo: { readonly generation: number; readonly proof: SoloProof } | undefined;
   /** The generation of the local guest that was killed because a peer took over. */
@@ -259,12 +262,5 @@ export class FencingCoordinator {
       : this.#witness.tickets.withGrant(isEarly ? 'early' : 'proven', run, isEarly || solo.proof === 'link'));
     if (isEarly) this.#parts.store.holdCibWrites(limits.cib_hold_detection_ms);
     if (!this.#parts.store.isIn('demote')) await this.#state.refresh();
-  }
-
-  /** Logs a message unless it repeats the previous one. */
-  #logOnce(message: string): void {
-    if (message === this.#lastMessage) return;
-    this.#lastMessage = message;
-    this.#parts.log.info({ guardian: message }, 'fencing step');
   }
 }

@@ -60,6 +60,8 @@ export interface Model {
   readonly replica_wanted_until?: number | undefined;
   /** The generation whose replica the fencing steps are to give up for protect=false. */
   readonly unwanted_replica?: number | undefined;
+  /** The generation in which the guest powered off. */
+  readonly ended_generation?: number;
   /** The generation in the secondary's outdate notice. */
   readonly outdate_notice?: number | undefined;
   /** The guest waits for a sync before it moves. See `postponed-demote.ts`. */

@@ -10,6 +10,7 @@ import { dirname } from 'node:path';
 import { monotonic, wallClock } from '../../common/clock.js';
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
+import { skipRepeats } from '../../common/skip-repeats.js';
 import type { Element } from '../../common/xml.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { failoverProspect } from '../../fencing/promotion/clearance.js';
@@ -31,11 +32,12 @@ export class BusyFailover {
   readonly #promoter: Promoter;
   /** When each pending action was first seen, by its description. */
   #firstSeen = new Map<string, number>();
-  #lastMessage = '';
+  readonly #logOnce: (message: string) => void;
 
   constructor(parts: FencingParts, promoter: Promoter) {
     this.#parts = parts;
     this.#promoter = promoter;
+    this.#logOnce = skipRepeats(parts.log.warn.bind(parts.log));
   }
 
   /** Runs while the guest may be waiting for Pacemaker. The cheap queries come first, because every VM makes them. */
@@ -108,11 +110,6 @@ export class BusyFailover {
     void requestFencing(lock, fencingOptions(action, timeout, lost_ms)).catch((error: unknown) => {
       this.#logOnce(`failed to fence ${node}: ${messageOf(error)}`);
     });
-  }
-
-  #logOnce(message: string): void {
-    if (message !== this.#lastMessage) this.#parts.log.warn(message);
-    this.#lastMessage = message;
   }
 }
 

@@ -34,18 +34,12 @@ export class Demoter {
   readonly #parts: FencingParts;
   readonly #state: FencingParts['state'];
   readonly #settings: SettingsReconciler;
-  /** The generation in which the guest powered off. */
-  #endedGeneration: number | undefined;
 
   constructor(parts: FencingParts, settings: SettingsReconciler) {
     this.#postponed = new PostponedDemote(parts);
     this.#parts = parts;
     this.#state = parts.state;
     this.#settings = settings;
-  }
-
-  noteEnded(generation: number): void {
-    this.#endedGeneration = generation;
   }
 
   demote(until: DemotePlan): Promise<void> {
@@ -109,8 +103,10 @@ export class Demoter {
   }
 
   async #demote(until: Demotion): Promise<void> {
-    const session = await this.#beginDemotion();
-    if (!session) {
+    forgetDegraded(this.#parts.paths.run_dir);
+    await this.#state.endEarlyResume();
+    const { session } = this.#state.local;
+    if (!session || this.#parts.store.model.phase !== 'running') {
       // A dead guest counts as demoted. From now on, monitor reports "not running".
       await this.#state.killGuest();
       return;
@@ -132,13 +128,6 @@ export class Demoter {
       }
     }
     await this.#endDemotion(engine.role);
-  }
-
-  /** @returns the session, or undefined if no engine is running */
-  async #beginDemotion(): Promise<EngineSession | undefined> {
-    forgetDegraded(this.#parts.paths.run_dir);
-    await this.#state.endEarlyResume();
-    return this.#parts.store.model.phase === 'running' ? this.#state.local.session : undefined;
   }
 
   async #endDemotion(had: EngineStatus['role']): Promise<void> {
@@ -246,7 +235,7 @@ export class Demoter {
     swapGeneration: number | undefined,
     mayGetReplica: boolean,
   ): Promise<undefined> {
-    const { stateStore, log } = this.#parts;
+    const { stateStore, store, log } = this.#parts;
     const leftMs = Math.max(until.end - monotonic(), 1);
     const outcome = await session.demote(leftMs, swapGeneration, mayGetReplica ? leftMs : 1);
     log.info({ outcome }, 'demoted');
@@ -261,7 +250,8 @@ export class Demoter {
     }
     // A guest that powered off meanwhile has ended its generation, so this node may boot it again.
     const { sync: left, generation } = stateStore.known();
-    const hasEnded = outcome === 'discarded' && (left === 'clean' || this.#endedGeneration === generation);
+    const hasEnded =
+      outcome === 'discarded' && (left === 'clean' || store.model.ended_generation === generation);
     const sync = hasEnded ? 'clean' : 'outdated';
     await stateStore.save({ role: 'secondary', sync: outcome === 'parked' ? 'solo' : sync });
   }

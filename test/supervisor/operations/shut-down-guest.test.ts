@@ -81,7 +81,7 @@ test('output during shutdown does not wait for a stopped secondary', async () =>
   const parts = {
     stateStore: stateStore as unknown as StateStore,
     log: pino({ level: 'silent' }),
-    store: { model: { outdate_notice: 3 } } as Store,
+    store: { model: { outdate_notice: 3 } } as never,
   };
   await shutDownGuest(session as unknown as EngineSession, parts, monotonic() + 30_000, true);
   expect(begun).toHaveBeenCalledExactlyOnceWith({ generation: 4, sync: 'solo' });
