@@ -125,6 +125,7 @@ export const CORE_SUITE: Suite = {
       'disks::unacknowledged_writes',
     ],
     `${scenarios('faults')}crash.test.ts`,
+    `${scenarios('busy')}steering.test.ts`,
     `${scenarios('packages')}system-packages.test.ts`,
     `${scenarios('storage')}rollback-secondary.test.ts`,
     `${scenarios('upgrade')}last-release.test.ts`,
@@ -394,13 +395,13 @@ export const LONG_SUITES: readonly Suite[] = [
   },
   {
     name: 'busy',
-    description: 'Failovers while the action of another resource holds Pacemaker up',
+    description: 'Failovers beside a busy Pacemaker, deferred stops, and a standby during a long sync',
     packages: [...CLUSTER, ...QUORUM_DEVICE],
     vitest: [scenarios('busy')],
   },
   {
     name: 'busy-pacemaker-3',
-    description: 'The same failovers on Debian 13, with Pacemaker 3.0',
+    description: 'The suite busy on Debian 13, with Pacemaker 3.0',
     packages: [...CLUSTER, ...QUORUM_DEVICE, 'debootstrap'],
     images: ['debian-13'],
     vitest: [scenarios('busy-pacemaker-3')],
