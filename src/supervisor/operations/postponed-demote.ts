@@ -23,8 +23,7 @@ import type { FencingParts } from '../fencing/collect-evidence.js';
 
 export class PostponedDemote {
   readonly #parts: FencingParts;
-  /** A new supervisor may have missed a sync. */
-  #syncSeenAt = monotonic();
+  #syncSeenAt: number | undefined;
 
   constructor(parts: FencingParts) {
     this.#parts = parts;
@@ -77,7 +76,8 @@ export class PostponedDemote {
     if (state === 'syncing') this.#syncSeenAt = monotonic();
     else if (state !== 'solo' && state !== 'frozen') return 'demote';
     // The engine reconnects by itself after an interruption.
-    if (monotonic() > this.#syncSeenAt + limits.postpone_reconnect_ms || store.isIn('stop')) return 'demote';
+    const isOver = monotonic() > (this.#syncSeenAt ?? -Infinity) + limits.postpone_reconnect_ms;
+    if (isOver || store.isIn('stop')) return 'demote';
     store.update({ move_wait: store.model.move_wait ?? 'in-demote' });
     try {
       const next = await simulate(timeout_ms, `${launch.resource}_demote_0@${launch.node}`);
@@ -98,6 +98,8 @@ export class PostponedDemote {
     const state = store.model.observation?.engine?.state;
     const isActive = postponementOf(await cibConfiguration(), resource) === 'active';
     if (isActive && state !== undefined && runsGuest(state)) {
+      // An earlier supervisor may have seen the sync.
+      this.#syncSeenAt ??= monotonic();
       // If the sync ends before the probe, Pacemaker promotes the replica. That promote waits for the switchover.
       const isPromoting = (await pendingActions()).some(
         (one) => one.resource === resource && one.operation === 'promote',
