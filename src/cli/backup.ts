@@ -7,6 +7,7 @@ import { backUp } from '../disks/backup.js';
 import { readConfiguredVm, requireRoot } from '../disks/configured-vm.js';
 import { imageOf } from '../disks/manifest.js';
 import { restore } from '../disks/restore.js';
+import { leavesToPrimary } from './if-primary.js';
 import { formatBytes, withProgress } from './progress.js';
 import { parseRate } from './rate-option.js';
 
@@ -24,6 +25,7 @@ function absolute(directory: string): string {
 export async function backupCommand(
   given: Common & {
     readonly rate: readonly string[];
+    readonly if_primary: boolean;
     readonly freeze: boolean;
     readonly incremental: boolean;
     readonly base: string | undefined;
@@ -34,6 +36,7 @@ export async function backupCommand(
   const base = given.base === undefined ? undefined : absolute(given.base);
   const incremental = given.incremental || base !== undefined;
   requireRoot('backup');
+  if (await leavesToPrimary(given, env)) return 0;
   const vm = await readConfiguredVm(given.resource, env);
   const manifest = await withProgress((report, signal) =>
     backUp(vm, { directory, bytes_per_s, freeze: given.freeze, incremental, base, signal }, report),

@@ -35,7 +35,7 @@ export async function awaitProtection(
     const pending = obstacles(overview, resource !== undefined);
     const exists =
       resource === undefined || typeof cluster === 'string' || cluster.vms.some(({ id }) => id === resource);
-    if (pending.length === 0 || !exists) return overview;
+    if (pending.length === 0 || !exists || overview.is_denied) return overview;
     const waited_ms = monotonic() - began;
     for (const line of pending.filter((one) => !shown.includes(one)))
       writeAll(2, `[${Math.floor(waited_ms / 1000)} s] ${printable(line)}\n`);

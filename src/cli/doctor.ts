@@ -47,12 +47,37 @@ import { collectXenEvidence } from './xen-evidence.js';
 export async function doctor({ json }: { readonly json: boolean }, env: Environment): Promise<number> {
   const configuration = await cib();
   const { cluster, host, clocks } = await collectEvidence(configuration, env);
+  const findings = [
+    ...examine(cluster),
+    ...examineClocks(clocks),
+    ...examineThrottle(cluster.settings, availableParallelism()),
+    ...(host ? await examineLocally(configuration, cluster, host, env) : [NOT_ROOT]),
+  ];
+  writeAll(1, json ? `${JSON.stringify(findings)}\n` : `${findings.map(describe).join('\n')}\n`);
+  return findings.every(({ verdict }) => verdict === 'good') ? 0 : 1;
+}
+
+/** Another user would take every file that only root may read for a fault. */
+const NOT_ROOT: Finding = {
+  about: 'host',
+  verdict: 'good',
+  note: true,
+  says: 'this host was not checked, because only root may read its files and its instances',
+  remedy: 'run kemari doctor as root',
+};
+
+/** The checks that read this host's files. */
+async function examineLocally(
+  configuration: Element,
+  cluster: DoctorEvidence,
+  host: HostEvidence,
+  env: Environment,
+): Promise<Finding[]> {
   // Without Corosync's timers, the finding about quorum reports the error.
   const gap = await collectGapEvidence(configuration).then(
     (evidence) => [...examineGap(evidence), ...examineTuning(evidence)],
     () => [],
   );
-  const throttle = examineThrottle(cluster.settings, availableParallelism());
   const timeouts = cluster.settings.vms.flatMap(({ id, resource }) => {
     const memory_mib = host.vms.find((vm) => vm.id === id)?.memory_mib ?? 0;
     return examineTimeoutsForSize(resource, memory_mib).map((one) => ({ about: `resource ${id}`, ...one }));
@@ -63,9 +88,6 @@ export async function doctor({ json }: { readonly json: boolean }, env: Environm
   );
   const ports = await Promise.all(cluster.settings.vms.map(({ id }) => testSyncPorts(id, host.node)));
   const findings = [
-    ...examine(cluster),
-    ...examineClocks(clocks),
-    ...throttle,
     ...gap,
     ...examineHost(host),
     ...ports.flat().map((one) => examineSyncPort(host.node, one)),
@@ -82,14 +104,13 @@ export async function doctor({ json }: { readonly json: boolean }, env: Environm
   findings.push(...examineLogs(host.node, { log_dir, free_bytes: await freeBytes(log_dir) }));
   findings.push(...examineFirewall(host.node, await readFirewallFiles()));
   findings.push(...examineLibvirtGuests(host.node, await readGuestsService()));
-  writeAll(1, json ? `${JSON.stringify(findings)}\n` : `${findings.map(describe).join('\n')}\n`);
-  return findings.every(({ verdict }) => verdict === 'good') ? 0 : 1;
+  return findings;
 }
 
 async function collectEvidence(
   configuration: Element,
   env: Environment,
-): Promise<{ cluster: DoctorEvidence; host: HostEvidence; clocks: ClockEvidence[] }> {
+): Promise<{ cluster: DoctorEvidence; host: HostEvidence | undefined; clocks: ClockEvidence[] }> {
   const settings = readSettings(configuration);
   const [status, corosync, votes, records, fencers, sync] = await Promise.all([
     clusterStatus(),
@@ -118,7 +139,8 @@ async function collectEvidence(
       offsets: await queryAttributes(attributeName('clock', resource)),
     })),
   );
-  return { cluster, clocks, host: await collectHostEvidence(sync, overview) };
+  const host = process.geteuid?.() === 0 ? await collectHostEvidence(sync, overview) : undefined;
+  return { cluster, clocks, host };
 }
 
 const MARK = { good: 'ok  ', weak: 'WEAK', bad: 'BAD ' } as const;

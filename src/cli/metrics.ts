@@ -4,6 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
 import type { Environment } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
+import { clusterDenial } from '../monitoring/cluster-access.js';
 import { parseListenAddress, serveMetrics } from '../monitoring/metrics-server.js';
 import { formatMetrics } from '../monitoring/metrics.js';
 import { readOverview } from '../monitoring/overview.js';
@@ -15,7 +16,19 @@ export interface MetricsOptions {
 
 /** `kemari metrics`: prints, writes or serves the Prometheus metrics. */
 export async function metrics({ listen, output }: MetricsOptions, env: Environment): Promise<number> {
-  const collect = async () => await formatMetrics(await readOverview(env));
+  let hasWarned = false;
+  const collect = async () => {
+    const overview = await readOverview(env);
+    if (overview.is_denied) throw clusterDenial();
+    if (!hasWarned && overview.vms.some(({ local }) => local.details.denied)) {
+      hasWarned = true;
+      writeAll(
+        2,
+        'warning: omitting the metrics of the local engines: run kemari metrics as root to get them\n',
+      );
+    }
+    return await formatMetrics(overview);
+  };
   if (listen !== undefined && output !== undefined)
     throw new AgentError(
       'unknown-command',

@@ -1,9 +1,10 @@
-import { exitCode } from '../pacemaker/exit-codes.js';
+import { exitCode, exitCodeOf } from '../pacemaker/exit-codes.js';
 import { AgentError, quote } from '../common/error.js';
 import type { Environment } from '../common/paths.js';
 import { printable } from '../common/printable.js';
 import { writeAll } from '../common/write-all.js';
 import { resourceOfArgument } from '../actions/context.js';
+import { clusterDenial } from '../monitoring/cluster-access.js';
 import { describeInstance } from '../monitoring/describe-instance.js';
 import { readOverview, type Overview, type VmOverview } from '../monitoring/overview.js';
 import { readHazards, type Hazards } from '../monitoring/read-hazards.js';
@@ -25,7 +26,7 @@ export interface StatusOptions {
 
 /**
  * `kemari status`: prints the protection of every VM, and the details of the instances on this node.
- * @returns 7 if no instance runs here; with `check` or `wait`, 1 unless all VMs are protected; with `check`,
+ * @returns 7 if no instance runs here, and 4 if the caller may not see that; with `check` or `wait`, 1 unless all VMs are protected; with `check`,
  * also 1 if there is a hazard or an unarmed pair
  */
 export async function status(options: StatusOptions, env: Environment): Promise<number> {
@@ -33,9 +34,13 @@ export async function status(options: StatusOptions, env: Environment): Promise<
   const timeout_ms = timeoutOf(options);
   const read = () => readOverview(env, resource);
   const first = await (options.wait ? awaitProtection(env, resource, timeout_ms) : read());
+  const isCheck = options.check || options.wait;
+  if (first.is_denied) {
+    writeAll(2, `kemari: ${clusterDenial().message}\n`);
+    return isCheck ? exitCode.generic : exitCodeOf['not-permitted'];
+  }
   const overview = options.check ? await awaitArming(first, read) : first;
   const hazards = await readHazards(overview);
-  const isCheck = options.check || options.wait;
   if (options.json) {
     const listed = overview.vms
       .filter(({ is_local }) => is_local || isCheck || options.all || resource !== undefined)
@@ -51,6 +56,7 @@ export async function status(options: StatusOptions, env: Environment): Promise<
   if (options.check && unarmed(overview).length > 0) return exitCode.generic;
   if (isCheck)
     return obstacles(overview, resource !== undefined).length === 0 ? exitCode.ok : exitCode.generic;
+  if (overview.vms.some(({ local }) => local.details.denied)) return exitCodeOf['not-permitted'];
   return overview.vms.some(({ local }) => local.details.phase !== 'none')
     ? exitCode.ok
     : exitCode.not_running;

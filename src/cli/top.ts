@@ -6,6 +6,7 @@ import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { Environment } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
+import { clusterDenial } from '../monitoring/cluster-access.js';
 import { readOverview } from '../monitoring/overview.js';
 import { RateHistory } from '../monitoring/rates.js';
 import { topScreen, type TopVm } from '../monitoring/top-screen.js';
@@ -78,7 +79,8 @@ async function follow(
   let histories = new Map<string, RateHistory>();
   for (;;) {
     const at_ms = monotonic();
-    const { cluster, vms } = await readOverview(env, only);
+    const { cluster, vms, is_denied } = await readOverview(env, only);
+    if (is_denied) throw clusterDenial();
     histories = new Map(
       vms.map(({ resource }) => [resource, histories.get(resource) ?? new RateHistory(limits.top_samples)]),
     );

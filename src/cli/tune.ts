@@ -22,6 +22,8 @@ export interface TuneOptions {
  */
 export async function tune({ apply, json, token, failover_journal }: TuneOptions): Promise<number> {
   const token_ms = token === undefined ? undefined : parseToken(token);
+  if (process.geteuid?.() !== 0)
+    writeAll(2, 'warning: only root may read the witness key: run kemari tune as root for a complete plan\n');
   const evidence = await collectTuneEvidence(await cib());
   if (evidence.vms.length === 0)
     throw new AgentError(

@@ -7,18 +7,17 @@ import { writeAll } from '../common/write-all.js';
 import { readConfiguredVm, requireRoot } from '../disks/configured-vm.js';
 import { diskSocketOf } from '../disks/running-vm.js';
 import { verify, type Verified } from '../disks/verify.js';
+import { leavesToPrimary, type JobArguments } from './if-primary.js';
 import { formatBytes, withProgress } from './progress.js';
 import { parseRate } from './rate-option.js';
 import { parseRemoteShell } from './rsh-option.js';
 import { clearMismatches, verifyMemory } from './verify-memory.js';
 
-export interface VerifyArguments {
-  readonly resource: string;
+export interface VerifyArguments extends JobArguments {
   readonly rate: readonly string[];
   readonly rsh: readonly string[];
   readonly memory: boolean;
   readonly clear: boolean;
-  readonly json: boolean;
 }
 
 const DIFFERENT = 2;
@@ -27,6 +26,8 @@ const LISTED_MAX = 5;
 export async function verifyCommand(given: VerifyArguments, env: Environment): Promise<number> {
   if (given.memory && given.clear)
     throw new AgentError('refused', '--memory and --clear exclude each other: give one of them');
+  if (given.if_primary) requireRoot('verify');
+  if (await leavesToPrimary(given, env)) return 0;
   if (given.memory) return (await verifyMemory(given, env)) ? 0 : DIFFERENT;
   if (given.clear) return await clearMismatches(given, env).then(() => 0);
   const bytes_per_s = parseRate(given.rate);

@@ -7,7 +7,7 @@ import { askSupervisor } from '../supervisor/client/client.js';
 import { FREEZE_TIMES } from '../supervisor/freeze/file-system-freeze.js';
 import { BackupDirectory } from './backup-directory.js';
 import { readXmlForBackup } from './backup-xml.js';
-import { imageFileOf } from './check-storage.js';
+import { checkBackupStorage, imageFileOf } from './check-storage.js';
 import { sha256 } from './checksum.js';
 import { engineOf, type ConfiguredVm } from './configured-vm.js';
 import { copyDisks } from './copy-process.js';
@@ -39,6 +39,7 @@ export async function backUp(vm: ConfiguredVm, options: BackupOptions, report: R
   if (disks.length === 0) throw new AgentError('refused', `${paths.resource} has no disks to back up`);
   await requirePrimary(vm);
   await requireSameDisks(vm);
+  await checkBackupStorage(options.directory);
   const pending = await pendingChanges(paths);
   if (pending.length > 0)
     report.warn(

@@ -1,11 +1,11 @@
-// Checks that the storage of an image file is mounted. A file below an unused mount point vanishes at the next mount.
+// Checks that the storage of an image file or of a backup is mounted. A file below an unused mount point vanishes at the next mount.
 import { lstat, readdir } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
 import { AgentError } from '../common/error.js';
 import { descendants, type Element } from '../common/xml.js';
 import { isDevice } from '../config/device-store.js';
 import { privateCreationCommand } from '../config/disk-location.js';
-import { fstabMountPoints, mountContaining, resolvePath } from '../host/mounts.js';
+import { mountContaining, mountPoints, resolvePath } from '../host/mounts.js';
 import { pairsOf } from '../pacemaker/resources.js';
 import { cib } from '../pacemaker/tools.js';
 import type { NamedDisk } from './configured-vm.js';
@@ -79,23 +79,46 @@ export async function checkStorage(
       'refused',
       `${file} links to a missing file: mount its storage, or correct the link`,
     );
-  const points = [...(await fstabMountPoints()), ...clusterMountPoints(await cib())];
   const decision = decideStorage({
     path,
     mount: (await mountContaining(path)).target,
-    configured: await Promise.all(points.filter((point) => point.startsWith('/')).map(resolvePath)),
+    configured: await configuredMountPoints(),
     recorded,
     found: entry ? 'image' : await inspectDirectory(dirname(path)),
   });
   if (decision.kind === 'present') return;
   const { directory } = decision;
-  if (decision.kind === 'unmounted') {
-    const remedy = 'mount it, or remove it from /etc/fstab and the Filesystem resources';
-    throw new AgentError('refused', `${directory} holds ${file}, but is not mounted: ${remedy}`);
-  }
+  if (decision.kind === 'unmounted') throw unmountedError(directory, file);
   const create = privateCreationCommand(disk, path, bytes);
   const message = `${file} is missing, and nothing is mounted on ${directory}: mount the storage, or create the image there: ${create}`;
   throw new AgentError('refused', message);
+}
+
+/** A backup below an unused mount point would fill the file system beneath it. @throws AgentError refused */
+export async function checkBackupStorage(directory: string): Promise<void> {
+  const resolved = await resolvePath(directory);
+  const decision = decideStorage({
+    // The directory may be the mount point itself.
+    path: join(resolved, 'image'),
+    mount: (await mountContaining(resolved)).target,
+    configured: await configuredMountPoints(),
+    recorded: undefined,
+    found: 'image',
+  });
+  if (decision.kind === 'unmounted') throw unmountedError(decision.directory, directory);
+}
+
+function unmountedError(point: string, path: string): AgentError {
+  const remedy = 'mount it, or remove it from /etc/fstab and the Filesystem resources';
+  return new AgentError('refused', `${point} holds ${path}, but is not mounted: ${remedy}`);
+}
+
+/** Does not resolve a mounted directory, because the server of an unrelated mount may hang. */
+async function configuredMountPoints(): Promise<string[]> {
+  const mounted = await mountPoints('kernel');
+  const points = [...(await mountPoints('fstab')), ...clusterMountPoints(await cib())];
+  const resolve = async (point: string) => (mounted.includes(point) ? point : await resolvePath(point));
+  return await Promise.all(points.filter((point) => point.startsWith('/')).map(resolve));
 }
 
 async function inspectDirectory(path: string): Promise<StorageEvidence['found']> {

@@ -33,7 +33,7 @@ export async function isActiveHere({ paths }: Pick<ConfiguredVm, 'paths'>): Prom
   return wasStarted(paths) || (await findOrphans(paths)).length > 0 || wasStarted(paths);
 }
 
-export async function runsGuestHere({ paths }: ConfiguredVm): Promise<boolean> {
+export async function runsGuestHere({ paths }: Pick<ConfiguredVm, 'paths'>): Promise<boolean> {
   return wasStarted(paths) && (await new DurableStore(paths).load())?.role === 'primary';
 }
 

@@ -63,10 +63,10 @@ export async function mountContaining(path: string): Promise<v.InferOutput<typeo
   }
 }
 
-/** The mount points in /etc/fstab, whether or not they are mounted. */
-export async function fstabMountPoints(): Promise<readonly string[]> {
+/** The mount points in /etc/fstab, whether or not they are mounted, or those that are mounted now. Touches none of them. */
+export async function mountPoints(table: 'fstab' | 'kernel'): Promise<readonly string[]> {
   // The other output formats escape the characters that the locale lacks.
-  const text = await lines('findmnt', ['--fstab', '--json', '--list', '--output', 'TARGET,FSTYPE']);
+  const text = await lines('findmnt', [`--${table}`, '--json', '--list', '--output', 'TARGET,FSTYPE']);
   const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), findmntOutput), text.join(''));
   return parsed.success ? parsed.output.filesystems.map(({ target }) => target) : [];
 }

@@ -133,7 +133,7 @@ export async function formatMetrics({ cluster, vms }: Overview): Promise<string>
     isOff.set({ vm }, Number(protection.turned_off === true));
     for (const name of vmStates) state.set({ vm, state: name }, Number(name === protection.state));
     if (protection.since_ms !== null) since.set({ vm }, Math.floor(protection.since_ms / 1000));
-    isUp.set({ vm }, Number(local.engine !== undefined));
+    if (!local.details.denied) isUp.set({ vm }, Number(local.engine !== undefined));
     const reason = local.engine?.compare?.fallback;
     if (typeof reason === 'string') fallback.set({ vm, reason }, 1);
   }

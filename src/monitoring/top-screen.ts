@@ -76,7 +76,7 @@ function block({ resource, protection, rates }: TopVm, { columns, has_unicode }:
   if (!rates)
     return primary === null
       ? lines
-      : [...lines, `  The guest runs on ${primary}. Run kemari top there for the graphs.`];
+      : [...lines, `  The guest runs on ${primary}. Run kemari top there as root for the graphs.`];
   const width = Math.max(columns - TEXT_COLUMNS, 1);
   const graphs = series.map(([label, unit, read]) => {
     const values = rates.slice(-width).map((one) => one && read(one));

@@ -364,6 +364,7 @@ export const LONG_SUITES: readonly Suite[] = [
       ...['debootstrap', 'e2fsprogs', 'qemu-utils', 'nbdkit', 'ovmf'],
     ],
     images: ['guest-disk'],
+    ships_manual: true,
     memory_mib: 3600,
     vitest: [scenarios('operations')],
   },

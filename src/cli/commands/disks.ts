@@ -5,6 +5,10 @@ const rate = {
   value: 'MIB',
   summary: 'Read at most this many MiB/s (default: no limit)',
 } as const;
+const ifPrimary = {
+  name: 'if-primary',
+  summary: 'Do nothing, and exit with 0, unless this node runs the guest',
+} as const;
 const json = { name: 'json', summary: 'Print one JSON object' } as const;
 
 /** Commands that copy, compare or discard the guest's disks. */
@@ -26,6 +30,7 @@ export const diskCommands: readonly Command[] = [
     switches: [
       { name: 'incremental', summary: 'Store only the changes since the previous backup' },
       { name: 'skip-freeze', summary: "Do not freeze the guest's file systems" },
+      ifPrimary,
       json,
     ],
     examples: [
@@ -33,7 +38,7 @@ export const diskCommands: readonly Command[] = [
       ['kemari backup vm1 /backup/vm1-tuesday --incremental', 'Store only the changes since Monday'],
     ],
     codes: [
-      [0, 'The backup is complete.'],
+      [0, 'The backup is complete, or --if-primary has skipped it.'],
       [1, 'The backup failed or was cancelled, and its files were removed.'],
     ],
     run: async (env, given) =>
@@ -44,6 +49,7 @@ export const diskCommands: readonly Command[] = [
           rate: given.options.get('rate') ?? [],
           incremental: given.switches.has('incremental'),
           base: given.options.get('base')?.at(-1),
+          if_primary: given.switches.has('if-primary'),
           freeze: !given.switches.has('skip-freeze'),
           json: given.switches.has('json'),
         },
@@ -98,6 +104,7 @@ export const diskCommands: readonly Command[] = [
     switches: [
       { name: 'memory', summary: "Compare the replica's RAM with the guest's" },
       { name: 'clear', summary: "Only clear this node's report of differing RAM" },
+      ifPrimary,
       json,
     ],
     examples: [
@@ -105,7 +112,7 @@ export const diskCommands: readonly Command[] = [
       ['kemari verify vm1 --memory', 'Compare all RAM now'],
     ],
     codes: [
-      [0, 'The copies are equal.'],
+      [0, 'The copies are equal, or --if-primary has skipped the comparison.'],
       [1, 'The comparison was refused or failed.'],
       [2, 'The copies differ.'],
     ],
@@ -115,6 +122,7 @@ export const diskCommands: readonly Command[] = [
           resource: given.arguments[0] ?? '',
           rate: given.options.get('rate') ?? [],
           rsh: given.options.get('rsh') ?? [],
+          if_primary: given.switches.has('if-primary'),
           memory: given.switches.has('memory'),
           clear: given.switches.has('clear'),
           json: given.switches.has('json'),

@@ -46,7 +46,7 @@ export async function localPrimary(paths: ResourcePaths): Promise<EngineStatus |
   }
 }
 
-async function primaryNode(resource: string): Promise<string | undefined> {
+export async function primaryNode(resource: string): Promise<string | undefined> {
   const states = await queryAttributes(attributeName('node_state', resource));
   return [...states].find(([, state]) => parseNodeState(state)?.role === 'primary')?.[0];
 }
