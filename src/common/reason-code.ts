@@ -9,8 +9,25 @@ export const reasonCodes = [
   'storage-differs',
   'ceph-blocklist',
   'peer-unreachable',
+  'no-route',
+  'link-lost',
+  'wrong-peer',
+  'sync-key',
+  'transport-differs',
+  'release-differs',
+  'cpu-differs',
+  'medium-differs',
+  'machine-differs',
+  'peer-keeps-state',
+  'peer-memory',
+  'restore-failed',
+  'sync-too-slow',
+  'resync-limited',
+  'disk-failing',
   // The supervisor sets these.
   'slow-link',
+  'health-check',
+  'agent-silent',
   'guest-unreachable',
   'network-missing',
   'network-recovering',
@@ -19,6 +36,7 @@ export const reasonCodes = [
   'move-waits',
   'failover-journal',
   // These identify hazards.
+  'device-ejected',
   'link-loss',
   'link-bandwidth',
   'secondary-cpu',
@@ -44,6 +62,16 @@ export const optionalCause = v.fallback(v.optional(cause), undefined);
 export interface Problem {
   readonly reason: string;
   readonly cause?: Cause | undefined;
+}
+
+/** A problem that the supervisor finds itself. It must have a code, and therefore a remedy. */
+export interface CodedProblem extends Problem {
+  readonly cause: Cause;
+}
+
+/** Returns undefined without a reason. */
+export function coded(code: ReasonCode, reason: string | null | undefined): CodedProblem | undefined {
+  return typeof reason === 'string' ? { reason, cause: { code } } : undefined;
 }
 
 /** A plain message is a problem without a reason code. */

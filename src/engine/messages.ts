@@ -205,6 +205,8 @@ export const engineStatus = v.object({
   ram_mismatches: v.optional(count),
   /** The nodes that get no replica because of `max_delay`. Absent if there are none. */
   avoided_peers: v.optional(v.array(v.string())),
+  /** The guest has ejected a PCI device from this QEMU. Absent otherwise, and up to release 0.7.0. */
+  device_ejected: v.optional(v.boolean()),
   /** The current sizes and media. Absent if the guest has no drives, and for an engine of release 0.2.0. */
   drives: v.optional(v.array(drive)),
   /** The guest's interfaces on this host, in their order. Absent for an engine of release 0.3.0. */

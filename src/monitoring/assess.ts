@@ -10,7 +10,7 @@ import {
 import type { WitnessStatus } from '../state/witness-attribute.js';
 import { guestStateOf, IN_SYNC } from '../supervisor/model/status-attribute.js';
 import type { DatedCondition } from '../supervisor/model/condition.js';
-import { deriveProtection, primaryConditions } from '../supervisor/model/protection.js';
+import { deriveProtection, NO_SECONDARY, primaryConditions } from '../supervisor/model/protection.js';
 import { remedyFor } from './remedies.js';
 
 export const vmStates = [
@@ -30,6 +30,7 @@ export interface InstanceReport {
   readonly status: string;
   /** Missing for a healthy secondary and for a supervisor of release 0.1.0. */
   readonly condition: DatedCondition | undefined;
+  readonly pending_changes?: readonly string[] | undefined;
 }
 
 export interface VmEvidence {
@@ -102,21 +103,21 @@ function assessPrimary(
         `run on ${node}: kemari fence-peer ${resource} --dry-run`,
       );
     case 'unhealthy':
-      return advise(reason, remedy ?? `check the guest and its disks on ${node}`);
+      return advise(reason, remedy);
     case 'syncing': {
       const progress = `the initial sync is at ${/\d+%/.exec(status)?.[0] ?? '0%'}`;
-      if (loss?.cause?.code === 'move-waits' && remedy !== undefined)
+      if (loss?.cause && (loss.name === 'syncing' || loss.cause.code === 'move-waits'))
         return advise(`${progress}; ${loss.reason ?? ''}`, remedy);
       return advise(progress, `kemari status ${resource} --wait`);
     }
     case 'unprotected': {
-      if (loss?.cause?.code === 'protection-off' && remedy !== undefined)
-        return { ...advise(reason, remedy), turned_off: true };
-      const checkLink = `check the sync link, and that the other node's firewall admits the sync port (kemari doctor on ${node} tests both); ${node} retries automatically (see docs/reference/messages.md)`;
+      if (loss?.cause?.code === 'protection-off') return { ...advise(reason, remedy), turned_off: true };
       // A guest on a failover journal gets no replica in any case.
       const missing = loss?.cause?.code === 'failover-journal' ? undefined : missingSecondary(evidence, node);
-      const obstacle: Obstacle = missing ?? [reason, remedy ?? checkLink];
-      return advise(...obstacle);
+      // Until its first connection attempt has ended, the primary has no error to report.
+      const next_step =
+        reason === NO_SECONDARY ? `kemari status ${resource} --wait; if this lasts, ${remedy}` : remedy;
+      return missing ? advise(...missing) : advise(reason, next_step);
     }
   }
 }
@@ -127,20 +128,37 @@ function missingSecondary(
   primary: string,
 ): Obstacle | undefined {
   if (typeof cluster === 'string') return undefined;
-  if (instances.some(({ node, status }) => node !== primary && status !== 'lost')) return undefined;
+  const reports = instances.filter(({ node, status }) => node !== primary && status !== 'lost');
+  if (reports.some(({ status }) => status !== 'starting')) return undefined;
   const all = cluster.nodes.filter(({ name }) => name !== primary);
+  if (all.length === 0)
+    return [
+      `the cluster has no node besides ${primary}, so the guest has no replica and may not boot again`,
+      'keep the guest running, and follow "Add a node" in docs/changes.md',
+    ];
   // A banned node may only vote, so its ban is the obstacle only if every other node is banned.
   const allowed = all.filter(({ name }) => !banOn(cluster, resource, name, 'secondary'));
   const others = allowed.length > 0 ? allowed : all;
   const available = others.filter((node) => !unavailability(node));
   const away = available.length === 0 ? others.map(unavailability).find(Boolean) : undefined;
+  const wait = `kemari status ${resource} --wait; if this lasts`;
+  // Pacemaker lists a deferred start as complete before the instance reports anything.
+  const starting = cluster.instances.find(
+    (one) => one.resource === resource && !one.failed && available.some(({ name }) => name === one.node),
+  );
   return (
     away ??
     available.map(({ name }) => banOn(cluster, resource, name, 'secondary')).find(Boolean) ??
-    lastFailedAction(cluster, resource, available) ?? [
-      `no other node runs an instance of ${resource}`,
-      'if none starts, check the location constraints: pcs constraint',
-    ]
+    lastFailedAction(cluster, resource, available) ??
+    (starting
+      ? [
+          `the instance on ${starting.node} is still starting`,
+          `${wait}, ${remedyFor(undefined, starting.node, resource)}`,
+        ]
+      : [
+          `Pacemaker has not started an instance of ${resource} on another node`,
+          `${wait}, read /var/log/pacemaker/pacemaker.log on ${cluster.dc ?? 'the DC'}`,
+        ])
   );
 }
 
@@ -175,8 +193,7 @@ function assessFailover(
   }
   if (replica.condition?.name === 'unready' || replica.status !== IN_SYNC.ready) {
     const why = `${replica.node} cannot take over: ${replica.condition?.reason ?? replica.status}`;
-    const next_step =
-      remedyFor(replica.condition?.cause, replica.node, resource) ?? `repair this on ${replica.node}`;
+    const next_step = remedyFor(replica.condition?.cause, replica.node, resource);
     return verdict('unprotected', why, next_step, replica.condition?.since_ms);
   }
   const obstacle = promotionObstacle(cluster, resource, replica.node);

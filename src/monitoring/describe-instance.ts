@@ -12,6 +12,7 @@ const detail = (name: string, value: string): Row => [name, value, true];
 /** Formats the status of one instance on this node. Returns an empty string if it adds nothing to the VM's summary. */
 export function describeInstance(status: InstanceStatus, isVerbose = false): string {
   const { resource, node, phase = 'none', engine, frozen_since_ms } = status;
+  if (status.denied) return `${resource ?? ''}: only root may see the details of the instance on this node`;
   const rows: Row[] = engine
     ? engineRows(engine, frozen_since_ms)
     : [['state', phase === 'none' ? 'not running' : phase]];
@@ -152,7 +153,7 @@ function engineRows(engine: ReportedEngineStatus, since: number | null | undefin
 }
 
 function settingRows(status: InstanceStatus): Row[] {
-  const { sync_endpoint: endpoint, pending_changes: pending = [], rejected_parameters = {} } = status;
+  const { sync_endpoint: endpoint, rejected_parameters = {} } = status;
   const rows: Row[] = [];
   if (endpoint) rows.push(detail('sync address', `${endpoint.address} port ${endpoint.port}`));
   if (typeof endpoint?.corosync_link === 'number')
@@ -160,7 +161,6 @@ function settingRows(status: InstanceStatus): Row[] {
       'warning',
       `checkpoints share Corosync link ${endpoint.corosync_link} and can delay cluster traffic: set sync_address to a dedicated network`,
     ]);
-  if (pending.length > 0) rows.push(['pending', `${pending.join(', ')} (applied at the next cold boot)`]);
   for (const [name, reason] of Object.entries(rejected_parameters))
     rows.push(['rejected', `${name} keeps its previous value: ${reason}`]);
   return rows;

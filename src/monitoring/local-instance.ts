@@ -2,7 +2,7 @@
 import { readdir } from 'node:fs/promises';
 import * as v from 'valibot';
 import { monotonic } from '../common/clock.js';
-import { messageOf } from '../common/error.js';
+import { messageOf, systemCodeOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { isValidResourceName, pathsOf, runRoot, type Environment } from '../common/paths.js';
 import { engineStatus, type EngineStatus } from '../engine/messages.js';
@@ -20,6 +20,8 @@ export interface InstanceStatus extends Partial<Omit<StatusReply, 'phase' | 'fai
   /** `none`: the supervisor did not answer. */
   readonly phase?: StatusReply['phase'] | 'none';
   readonly failure?: { readonly message: string } | null;
+  /** Present if the caller may not ask the supervisor. Nothing is known about the instance then. */
+  readonly denied?: true;
   readonly sync_endpoint?: SyncRecord | null;
   readonly pending_changes?: readonly string[];
   readonly rejected_parameters?: Readonly<Record<string, string>>;
@@ -37,6 +39,8 @@ const lenient = <Schema extends v.GenericSchema>(schema: Schema) => v.fallback(v
 
 /** Fills in the engine fields that earlier releases omit. A supervisor of release 0.1.0 reports no condition. */
 const reply = v.object({ engine: lenient(engineStatus), condition: lenient(datedCondition) });
+
+const LINK_DOWN = { reason: 'the sync link is down', cause: { code: 'link-lost' } } as const;
 
 /** The resources that have a run directory. */
 export async function localResources(env: Environment): Promise<string[]> {
@@ -59,20 +63,23 @@ export async function readLocalInstance(resource: string, env: Environment): Pro
       read_at_ms,
     };
   } catch (error) {
-    const details: InstanceStatus = { resource, phase: 'none', failure: { message: messageOf(error) } };
+    const details: InstanceStatus =
+      error instanceof Error && systemCodeOf(error.cause) === 'EACCES'
+        ? { resource, denied: true }
+        : { resource, phase: 'none', failure: { message: messageOf(error) } };
     return { ...localInstanceOf(details), read_at_ms: monotonic() };
   }
 }
 
 /** Pure. */
 export function localInstanceOf(details: InstanceStatus): Omit<LocalInstance, 'read_at_ms'> {
-  const { node, phase = 'none', durable, frozen_since_ms, readiness } = details;
+  const { node, phase = 'none', durable, frozen_since_ms, readiness, pending_changes } = details;
   const { engine, condition } = v.parse(reply, details);
   if (node === undefined) return { details, engine, report: undefined };
   if (!engine) {
     const status =
       phase === 'lost' || phase === 'failed' ? 'lost' : phase === 'running' ? 'unresponsive' : phase;
-    return { details, engine, report: { node, status, condition: undefined } };
+    return { details, engine, report: { node, status, condition: undefined, pending_changes } };
   }
   const sync = durable?.sync === 'outdated' ? 'outdated' : 'none';
   const status =
@@ -85,10 +92,15 @@ export function localInstanceOf(details: InstanceStatus): Omit<LocalInstance, 'r
     }) ?? phase;
   // The attributes of a failed primary remain until the cluster notices the failure. The replica notices it first.
   const isCutOff = !engine.peer.connected || engine.peer.silent;
-  const derived = conditionOf({ engine, replica_problem: isCutOff ? 'the sync link is down' : undefined });
+  const derived = conditionOf({ engine, replica_problem: isCutOff ? LINK_DOWN : undefined });
   return {
     details,
     engine,
-    report: { node, status, condition: condition ?? (derived && { ...derived, since_ms: null }) },
+    report: {
+      node,
+      status,
+      condition: condition ?? (derived && { ...derived, since_ms: null }),
+      pending_changes,
+    },
   };
 }

@@ -7,12 +7,15 @@ import type { Element } from '../common/xml.js';
 import type { ClusterStatus, NodeStatus } from '../pacemaker/cluster-status.js';
 import type { Hazard } from '../pacemaker/hazards.js';
 import { pendingActions, type PendingAction } from '../pacemaker/pending-actions.js';
-import { cibConfiguration, clusterStatus, queryAttributes } from '../pacemaker/tools.js';
+import { cibConfiguration, clusterStatus, fencingRecords, queryAttributes } from '../pacemaker/tools.js';
 import { parseHazards } from '../state/hazard-attribute.js';
+import { parsePending } from '../state/pending-attribute.js';
 import { guestStateOf } from '../supervisor/model/status-attribute.js';
 import { parseCondition, type DatedCondition } from '../supervisor/model/condition.js';
 import { withBootAdvice } from './boot-advice.js';
 import { assess, type InstanceReport, type Verdict, type VmEvidence } from './assess.js';
+import { isClusterDenied } from './cluster-access.js';
+import { withFailedFencing } from './failed-fencing.js';
 import { withJournal } from './journal.js';
 import { localResources, readLocalInstance, type LocalInstance } from './local-instance.js';
 import { missingMedia, type MissingMedium } from './missing-media.js';
@@ -29,6 +32,8 @@ export interface NodeSummary {
   readonly status: string;
   /** The time and the cause of the last engine or QEMU failure, until `pcs resource cleanup`. */
   readonly last_failure: string | null;
+  /** Present if the next cold boot on this node would change the VM. */
+  readonly pending_changes?: readonly string[];
 }
 
 /** The field `protection` of `kemari status --json`. */
@@ -62,6 +67,8 @@ export interface Overview {
   /** The cluster status, or why it is not available. */
   readonly cluster: ClusterStatus | string;
   readonly vms: readonly VmOverview[];
+  /** Present if the caller may query neither Pacemaker nor an instance. The other fields mean nothing then. */
+  readonly is_denied?: true;
 }
 
 /**
@@ -73,7 +80,8 @@ export async function readOverview(
   only?: string,
   known?: ClusterStatus,
 ): Promise<Overview> {
-  const cluster = known ? Promise.resolve(known) : clusterStatus().catch(firstLineOf);
+  const queried = known ? Promise.resolve(known) : clusterStatus();
+  const cluster = queried.catch(firstLineOf);
   const local = await localResources(env);
   let cib: Promise<Element | undefined> | undefined;
   const configuration = () => (cib ??= cibConfiguration().catch(() => undefined));
@@ -81,9 +89,10 @@ export async function readOverview(
   const pending = () => (actions ??= pendingActions().catch(() => []));
   const read = async (resource: string): Promise<VmOverview> => {
     // The attribute manager has the current values. The CIB receives them seconds later.
-    const [instance, statuses, conditions, hazards, media] = await Promise.all([
+    const [instance, statuses, changes, conditions, hazards, media] = await Promise.all([
       readLocalInstance(resource, env),
       queryAttributes(attributeName('status', resource)),
+      queryAttributes(attributeName('pending', resource)),
       queryConditions(resource),
       queryAttributes(attributeName('hazards', resource)),
       queryAttributes(attributeName('media', resource)),
@@ -92,10 +101,12 @@ export async function readOverview(
       node,
       status,
       condition: conditions.get(node),
+      pending_changes: parsePending(changes.get(node)),
     }));
     const evidence = evidenceOf(resource, await cluster, instance.report, published);
     const advised = await withNewestNode(evidence, await withBootAdvice(evidence, protectionOf(evidence)));
-    const protection = await withJournal(evidence, advised, env, configuration);
+    const fenced = await withFailedFencing(evidence, advised, fencingRecords);
+    const protection = await withJournal(evidence, fenced, env, configuration);
     const witness = await readWitness(resource, protection, instance.details, configuration);
     const pending_action = await actionInTheWay(evidence, protection, pending);
     const current = [...media].filter(([node]) => evidence.instances.some((one) => one.node === node));
@@ -119,7 +130,10 @@ export async function readOverview(
   const [status, vms] = await Promise.all([cluster, Promise.all(first.map(read))]);
   const configured = typeof status === 'string' || only !== undefined ? [] : status.vms.map(({ id }) => id);
   vms.push(...(await Promise.all(configured.filter((id) => !first.includes(id)).map(read))));
-  return { cluster: status, vms: vms.sort((a, b) => (a.resource < b.resource ? -1 : 1)) };
+  vms.sort((a, b) => (a.resource < b.resource ? -1 : 1));
+  const isBlind =
+    vms.every(({ local }) => !local.report) && (await queried.then(() => false, isClusterDenied));
+  return { cluster: status, vms, ...(isBlind && { is_denied: true }) };
 }
 
 /** The condition of each node that publishes one. The reason codes cost another query, which a healthy VM does not need. */
@@ -139,7 +153,7 @@ export async function queryConditions(resource: string): Promise<ReadonlyMap<str
 function hazardsOn(node: string, resource: string, value: string | undefined): ReportedHazard[] {
   return parseHazards(value).map(({ reason, cause, delay_ms }) => ({
     reason,
-    next_step: remedyFor(cause, node, resource) ?? `repair this on ${node}`,
+    next_step: remedyFor(cause, node, resource),
     cause: cause && { code: cause.code, node: cause.node ?? node },
     delay_ms,
   }));
@@ -178,7 +192,7 @@ export function protectionOf(evidence: VmEvidence): Protection {
   const { nodes, attributes } = typeof cluster === 'string' ? { nodes: [], attributes: [] } : cluster;
   const names = new Set([...nodes.map(({ name }) => name), ...instances.map(({ node }) => node)]);
   const summaries = [...names].map((node): NodeSummary => {
-    const status = instances.find((one) => one.node === node)?.status;
+    const { status, pending_changes = [] } = instances.find((one) => one.node === node) ?? {};
     const failure = attributes.find(
       (one) => one.node === node && one.name === attributeName('last_failure', resource),
     );
@@ -187,6 +201,7 @@ export function protectionOf(evidence: VmEvidence): Protection {
       role: status === undefined ? null : guestStateOf(status) ? 'primary' : 'secondary',
       status: status ?? withoutInstance(nodes.find(({ name }) => name === node)),
       last_failure: failure?.value ?? null,
+      ...(pending_changes.length > 0 && { pending_changes }),
     };
   });
   const verdict = assess(evidence);

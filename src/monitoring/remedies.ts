@@ -1,6 +1,11 @@
 // The next step for each reason code.
 import type { Cause, ReasonCode } from '../common/reason-code.js';
 
+/** Restarts the instance on a node that does not run the guest. */
+function restartOn(node: string, resource: string): string {
+  return `pcs resource ban ${resource}-clone ${node} --wait && pcs resource clear ${resource}-clone ${node}`;
+}
+
 const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string) => string>> = {
   'no-space': (node) => `free space on ${node}; the engine retries automatically`,
   // Either node may have the wrong disk.
@@ -15,6 +20,37 @@ const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string) => 
     "run ceph auth caps for that user, with mon 'profile rbd' and all its other capabilities from ceph auth get; Kemari retries automatically",
   'peer-unreachable': (node) =>
     `check the sync link, and open that TCP port in the firewall of ${node}; the engine retries automatically`,
+  'no-route': (node) =>
+    `bring up the sync interface on the primary, and check its route to ${node}; the engine retries automatically`,
+  'link-lost': () => 'check that both nodes and the sync link are up; the engine reconnects automatically',
+  'wrong-peer': (node) =>
+    `correct the sync address or the sync port of ${node}: see "Sync addresses" in docs/networking.md`,
+  'sync-key': (node) =>
+    `give the primary and ${node} the same sync key file, with the owner root and the mode 600; the engine retries automatically`,
+  'transport-differs': (node, resource) =>
+    `run kemari status ${resource} on the primary and on ${node}, and correct the parameter that it shows as rejected`,
+  'release-differs': (node) => `install the primary's release of Kemari on ${node}: see docs/upgrading.md`,
+  'cpu-differs': (node, resource) =>
+    `undo the change of the CPU, the microcode or the kernel on ${node}; or name a CPU model that both nodes have in the domain XML on every node, and reboot the guest with: pcs resource disable ${resource} --wait && pcs resource enable ${resource}`,
+  'medium-differs': (_, resource) =>
+    `empty that drive: run on the primary: kemari media ${resource} DRIVE --eject; then insert an image that is the same on all nodes, if the guest needs one`,
+  'machine-differs': (node, resource) =>
+    `make that item on ${node} the same as on the primary, then run: ${restartOn(node, resource)}`,
+  'peer-keeps-state': (node, resource) => `if this lasts, run on ${node}: kemari status ${resource}`,
+  'peer-memory': (node) => `free memory on ${node}, or lower epoch_mib; the engine retries automatically`,
+  'restore-failed': (node) =>
+    `install the primary's version of QEMU on ${node}; the engine retries automatically`,
+  'sync-too-slow': () =>
+    "reduce the guest's writes, or use a faster sync link (see docs/sizing.md); the engine retries automatically",
+  'resync-limited': (_, resource) =>
+    `to remove the limit, run: pcs resource update ${resource} resync_rate=0`,
+  'disk-failing': (node) =>
+    `check that disk, its storage and the kernel log on ${node}; the engine retries automatically`,
+  'health-check': (node, resource) => `check the guest; run on ${node}: kemari console ${resource}`,
+  'agent-silent': (node, resource) =>
+    `start qemu-guest-agent in the guest; if the guest hangs, run on ${node}: kemari reset ${resource}`,
+  'device-ejected': (_, resource) =>
+    `move the guest: pcs resource move ${resource}-clone --promoted; then scan for hardware in the guest (Linux: echo 1 >/sys/bus/pci/rescan), or reboot it`,
   'slow-link': () => 'check the speed, load and packet loss of the sync link (see docs/sizing.md)',
   'guest-unreachable': (node) =>
     `repair this on ${node}; the guest moves by itself if another node can take over and has this network`,
@@ -47,7 +83,8 @@ const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string) => 
     `start ${node}, or read its log if it is online; if it is lost, follow "Remove or replace a node" in docs/changes.md`,
 };
 
-/** Returns undefined without a cause. Pure. */
-export function remedyFor(cause: Cause | undefined, reporter: string, resource: string): string | undefined {
-  return cause && REMEDIES[cause.code](cause.node ?? reporter, resource);
+/** A problem without a known code gets no guess, but the logs that explain it. Pure. */
+export function remedyFor(cause: Cause | undefined, reporter: string, resource: string): string {
+  if (cause) return REMEDIES[cause.code](cause.node ?? reporter, resource);
+  return `read the logs on ${reporter}: /var/log/kemari/${resource}.log and /var/log/kemari/${resource}.engine.log`;
 }

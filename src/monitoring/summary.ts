@@ -36,6 +36,11 @@ export function summarize(
     ...nodes.map(
       ({ node, last_failure }) => ['last failure', last_failure && `${node}, ${last_failure}`] as const,
     ),
+    ...nodes.flatMap(({ node, pending_changes: changes }) =>
+      changes
+        ? [['pending', `${changes.join(', ')} (applied at the next cold boot on ${node})`] as const]
+        : [],
+    ),
     ...hazards.flatMap(
       (one) =>
         [

@@ -6,6 +6,8 @@ import type { EngineEvent, EngineStatus } from '../engine/messages.js';
 import { deleteRecoveredEntries } from '../pacemaker/workarounds/degraded-entries.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { readSpec } from '../state/launch.js';
+import { formatPending } from '../state/pending-attribute.js';
+import { pendingChanges } from '../state/pending-changes.js';
 import { MediaWatch } from './boot/media-watch.js';
 import { NextBoot } from './boot/next-boot.js';
 import type { SupervisorRequest } from './client/protocol.js';
@@ -105,6 +107,9 @@ export class Supervisor {
       media: () => media.check(),
       verify: () => attributes.verifyNext(),
       probe_record: () => checkProbeRecord(parts),
+      pending: async () => {
+        store.update({ pending: formatPending(await pendingChanges(paths)) });
+      },
       cib_file: () => watchCibFile(parts),
       cib_settings: () => checkCibSettings(parts),
       degraded: () => deleteRecoveredEntries(launch.resource, RECOVERABLE_REASONS),

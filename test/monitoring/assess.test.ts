@@ -6,10 +6,12 @@ import { parseCause, type ReasonCode } from '../../src/common/reason-code.js';
 import { parseXml } from '../../src/common/xml.js';
 import type { ReportedEngineStatus } from '../../src/engine/messages.js';
 import type { VmState } from '../../src/monitoring/assess.js';
+import { withFailedFencing } from '../../src/monitoring/failed-fencing.js';
 import { localInstanceOf, type InstanceStatus } from '../../src/monitoring/local-instance.js';
 import { evidenceOf, protectionOf } from '../../src/monitoring/overview.js';
 import { summarize } from '../../src/monitoring/summary.js';
 import { readClusterStatus, type ClusterStatus } from '../../src/pacemaker/cluster-status.js';
+import type { FencingRecord } from '../../src/pacemaker/fencing-history.js';
 import { parseCondition } from '../../src/supervisor/model/condition.js';
 import { released } from '../fixtures/released.js';
 
@@ -126,6 +128,13 @@ test.each<[string, ClusterStatus | string, Attributes, VmState, RegExp]>([
     /no secondary/,
   ],
   ['a sync', cluster(), [['syncing 40%, clocks 2 s behind'], ['receiving 40%']], 'syncing', /at 40%.*--wait/],
+  [
+    'a sync that cannot keep up',
+    cluster(),
+    [['syncing 40%', 'syncing: writes exceed the limit', 'resync-limited:n2'], ['receiving 40%']],
+    'syncing',
+    /at 40%; writes exceed.*resync_rate=0/,
+  ],
   [
     'a freeze',
     cluster(),
@@ -280,6 +289,24 @@ const REMEDIES: Record<ReasonCode, readonly [condition: keyof typeof REPORTS, no
     'storage-differs': ['unprotected', ':n2', /Local disks without disk_mode/],
     'ceph-blocklist': ['unready', '', /^run ceph auth caps .* mon 'profile rbd'/],
     'peer-unreachable': ['unprotected', ':n2', /TCP port in the firewall of n2;/],
+    'no-route': ['unprotected', ':n2', /^bring up the sync interface .* route to n2;/],
+    'link-lost': ['unprotected', ':n2', /^check that both nodes and the sync link are up/],
+    'wrong-peer': ['unprotected', ':n2', /^correct the sync address or the sync port of n2/],
+    'sync-key': ['unprotected', ':n2', /^give the primary and n2 the same sync key/],
+    'transport-differs': ['unprotected', ':n2', /on n2, and correct the parameter/],
+    'release-differs': ['unprotected', ':n2', /release of Kemari on n2/],
+    'cpu-differs': ['unprotected', ':n2', /kernel on n2; or name a CPU model .* pcs resource enable vm1$/],
+    'medium-differs': ['unprotected', ':n2', /kemari media vm1 DRIVE --eject/],
+    'machine-differs': ['unprotected', ':n2', /^make that item on n2 .* pcs resource clear vm1-clone n2$/],
+    'peer-keeps-state': ['unprotected', ':n2', /run on n2: kemari status vm1$/],
+    'peer-memory': ['unprotected', ':n2', /^free memory on n2/],
+    'restore-failed': ['unprotected', ':n2', /version of QEMU on n2/],
+    'sync-too-slow': ['unprotected', ':n2', /faster sync link/],
+    'resync-limited': ['unprotected', ':n2', /pcs resource update vm1 resync_rate=0$/],
+    'disk-failing': ['unhealthy', '', /kernel log on n1/],
+    'health-check': ['unhealthy', '', /run on n1: kemari console vm1$/],
+    'agent-silent': ['unhealthy', '', /^start qemu-guest-agent .* run on n1: kemari reset vm1$/],
+    'device-ejected': ['unhealthy', '', /pcs resource move vm1-clone --promoted; .*rescan/],
     'slow-link': ['unhealthy', '', /packet loss of the sync link/],
     'guest-unreachable': ['unhealthy', '', /^repair this on n1; the guest moves by itself/],
     'network-missing': ['unready', '', /^repair this on n2$/],
@@ -307,12 +334,73 @@ test.each(Object.entries(REMEDIES))('%s has its remedy with any wording', (code,
 });
 
 test.each([
-  ['unprotected', /^check the sync link/],
-  ['unhealthy', /^check the guest and its disks on n1$/],
-  ['unready', /^repair this on n2$/],
-] as const)('%s has the generic remedy if the code is missing or unknown', (name, remedy) => {
+  ['unprotected', /^read the logs on n1: \/var\/log\/kemari\/vm1.log and \S+vm1.engine.log$/],
+  ['unhealthy', /^read the logs on n1: /],
+  ['unready', /^read the logs on n2: /],
+] as const)('%s names the logs if the code is missing or unknown', (name, remedy) => {
   for (const cause of [undefined, 'moon-phase:n2'])
     expect(protection(cluster(), REPORTS[name]('No space left on device', cause)).next_step).toMatch(remedy);
+});
+
+test('every reason code of the engine has a remedy', () => {
+  const source = readFileSync(new URL('../../native/src/support/report.rs', import.meta.url), 'utf8');
+  const variants = /pub enum ReasonCode \{.*?\}/s.exec(source)?.[0].match(/(?<=^ +)\w+(?=,$)/gm) ?? [];
+  const codes = variants.map((name) => name.replaceAll(/\B[A-Z]/g, '-$&').toLowerCase());
+  expect(codes.filter((code) => !(code in REMEDIES))).toEqual(['other']);
+});
+
+const UNREACHABLE = ['solo', 'unprotected: Connection refused', 'peer-unreachable:n2'] as const;
+
+test.each<[string, ClusterStatus, Attributes, RegExp]>([
+  ['has not reported yet', cluster(), [UNREACHABLE], /n2 is still starting.*--wait.*logs on n2/],
+  ['reports its start', cluster(), [UNREACHABLE, ['starting']], /n2 is still starting/],
+  [
+    'has not been dialed yet',
+    cluster(),
+    [['solo'], ['empty']],
+    /connected kemari status vm1 --wait; .*logs on n1/,
+  ],
+  [
+    'is not scheduled',
+    cluster({ instances: ['n1'] }),
+    [UNREACHABLE],
+    /has not started.*pacemaker.log on n1$/,
+  ],
+  [
+    'was removed with its node',
+    { ...cluster({ instances: ['n1'] }), nodes: cluster().nodes.slice(0, 1) },
+    [UNREACHABLE],
+    /no node besides n1.*boot again.*"Add a node"/,
+  ],
+])('a secondary that %s gets its own next step', (_, status, attributes, text) => {
+  const { reason, next_step } = protection(status, attributes);
+  expect(`${reason} ${next_step}`).toMatch(text);
+});
+
+test.for<Attributes>([[['frozen']], [['in sync']]])(
+  'after a failed fencing, %j advises a new fencing before the confirmation',
+  async (attributes) => {
+    const status = cluster({ n2: 'online="false" unclean="true"' });
+    const found = protection(status, attributes);
+    const after = (result: FencingRecord['status']) => {
+      const record = { status: result, action: 'reboot', completed: undefined, reason: undefined };
+      const evidence = evidenceOf('vm1', status, undefined, []);
+      return withFailedFencing(evidence, found, () => Promise.resolve(new Map([['n2', record]])));
+    };
+    expect((await after('failed')).next_step).toMatch(/pcs stonith fence n2, .*stonith_admin --confirm n2$/);
+    expect(await after('pending')).toBe(found);
+  },
+);
+
+test("another node's pending changes are shown with its name", () => {
+  const published = [
+    { node: 'n1', status: 'protected', condition: undefined, pending_changes: [] },
+    { node: 'n2', status: 'in sync', condition: undefined, pending_changes: ['memory'] },
+  ];
+  const found = protectionOf(evidenceOf('vm1', cluster(), undefined, published));
+  expect(summarize({ resource: 'vm1', protection: found }).match(/pending.*/g)).toEqual([
+    'pending      memory (applied at the next cold boot on n2)',
+  ]);
 });
 
 test('only a guest that runs without a replica because of protect=false counts as turned off', () => {
@@ -352,7 +440,7 @@ test('supervisors of the last release give a protected VM', () => {
 
 test.each([
   ['no-space', /^free space on n1;/],
-  ['moon-phase', /^check the guest/],
+  ['moon-phase', /^read the logs on n1/],
 ])('the local engine and the local supervisor may report the code %s', (code, remedy) => {
   const reply = replyOf('primary');
   const cause = { code: code as ReasonCode, node: 'n1' };

@@ -1,6 +1,6 @@
 import { monotonic, wallClock } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
-import { formatCause } from '../../common/reason-code.js';
+import { coded, formatCause } from '../../common/reason-code.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { readSpec } from '../../state/launch.js';
 import { AgentWatch, pingAgent } from '../health/agent-watch.js';
@@ -53,10 +53,14 @@ export class ConditionReporter {
   see(engine: EngineStatus): void {
     const { health, replica, network, isProtectionOff: is_protection_off } = this.#state;
     const network_problem = network.problem(engine) ?? undefined;
-    const guest_problem = network_problem ?? health.view(engine).sick ?? this.#agent?.problem;
-    const unmet =
-      replica.problem === undefined ? undefined : { reason: replica.problem, cause: replica.cause };
-    const replica_problem = this.#parts.stateStore.failure?.message ?? unmet ?? network_problem;
+    const guest_problem =
+      network_problem ??
+      coded('health-check', health.view(engine).sick) ??
+      coded('agent-silent', this.#agent?.problem);
+    const need = coded('need-missing', replica.problem);
+    const unmet = need && { ...need, cause: replica.cause ?? need.cause };
+    const unwritable = coded('directory-unwritable', this.#parts.stateStore.failure?.message);
+    const replica_problem = unwritable ?? unmet ?? network_problem;
     const lacks_max_delay = !this.#parts.store.model.max_delay_ms;
     const awaits_move = this.#parts.store.model.move_wait !== undefined;
     this.#history.see(

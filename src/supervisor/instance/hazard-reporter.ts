@@ -9,6 +9,12 @@ import type { ReplicaWatch } from '../health/replica-watch.js';
 import { DirectoryProbe } from '../health/directory-probe.js';
 import { attributeText } from '../model/condition.js';
 
+const EJECTED: HostHazard = {
+  reason:
+    'the guest has ejected a PCI device, such as a disk or an interface, and a reboot does not bring it back',
+  cause: { code: 'device-ejected' },
+};
+
 /** Reports what is wrong with this host or with the secondary although the guest may be protected. */
 export class HazardReporter {
   readonly mismatches: RamMismatches;
@@ -40,6 +46,7 @@ export class HazardReporter {
       });
     this.#delay.see(engine?.state === 'protected' ? engine.totals?.delays : undefined, monotonic());
     const [before, hazards] = [this.#reported, this.#hazards(engine?.peer.node ?? 'the secondary')];
+    if (engine?.device_ejected) hazards.push(EJECTED);
     const lacks = (list: readonly HostHazard[]) => (one: HostHazard) =>
       !list.some(({ cause }) => cause?.code === one.cause?.code);
     for (const { reason } of hazards.filter(lacks(before))) log.warn({ trouble: reason }, 'hazard');

@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { elide } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { printable } from '../../common/printable.js';
-import { asProblem, optionalCause, type Problem } from '../../common/reason-code.js';
+import { coded, optionalCause, type CodedProblem, type Problem } from '../../common/reason-code.js';
 import { errorOf } from '../../engine/errors.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { formatTimestamp } from './status-attribute.js';
@@ -37,9 +37,9 @@ export interface ConditionEvidence {
     | 'journal'
   >;
   /** Why a health check or the guest agent indicates a broken guest. */
-  readonly guest_problem?: Problem | string | undefined;
+  readonly guest_problem?: CodedProblem | undefined;
   /** Why this node could not be promoted although it has a replica. */
-  readonly replica_problem?: Problem | string | undefined;
+  readonly replica_problem?: CodedProblem | undefined;
   readonly is_protection_off?: boolean;
   readonly awaits_move?: boolean;
   /** Without `max_delay`, the engine avoids a peer only for protect=false. */
@@ -60,8 +60,7 @@ const MOVE_WAITS: Problem = {
 export function conditionOf(evidence: ConditionEvidence): Condition | undefined {
   const { engine, guest_problem, replica_problem } = evidence;
   const { state, crash } = engine;
-  if (state === 'in-sync' && replica_problem !== undefined)
-    return { name: 'unready', ...asProblem(replica_problem) };
+  if (state === 'in-sync' && replica_problem !== undefined) return { name: 'unready', ...replica_problem };
   if (!runsGuest(state)) return undefined;
   const off = state === 'solo' && evidence.is_protection_off ? TURNED_OFF : undefined;
   const avoided = evidence.lacks_max_delay ? undefined : avoidance(engine);
@@ -70,8 +69,15 @@ export function conditionOf(evidence: ConditionEvidence): Condition | undefined 
     crashed: crash === null ? undefined : crashReason(crash),
     unhealthy: journalProblem(engine) ?? diskProblem(engine) ?? linkProblem(engine) ?? guest_problem,
     replication: journalWait(engine) ?? move ?? off ?? avoided ?? errorOf(engine, 'replication'),
-    move,
+    sync: move ?? slowSync(engine),
   });
+}
+
+/** Any other error predates the sync that is running. */
+function slowSync(engine: ConditionEvidence['engine']): Problem | undefined {
+  const error = errorOf(engine, 'replication');
+  const code = error?.cause?.code;
+  return code === 'sync-too-slow' || code === 'resync-limited' ? error : undefined;
 }
 
 function crashReason(event: string): string {
@@ -108,9 +114,13 @@ function journalProblem({ journal, disks_wait_ms }: ConditionEvidence['engine'])
     : undefined;
 }
 
-function diskProblem(engine: ConditionEvidence['engine']): Problem | string | undefined {
-  if (engine.disks_refuse) return errorOf(engine, 'disks') ?? "the guest's disks return I/O errors";
-  return engine.disks_wait_ms >= limits.disk_errors_ms ? "the guest's disks do not respond" : undefined;
+function diskProblem(engine: ConditionEvidence['engine']): CodedProblem | undefined {
+  if (!engine.disks_refuse)
+    return engine.disks_wait_ms >= limits.disk_errors_ms
+      ? coded('disk-failing', "the guest's disks do not respond")
+      : undefined;
+  const { reason = "the guest's disks return I/O errors", cause } = errorOf(engine, 'disks') ?? {};
+  return { reason, cause: cause ?? { code: 'disk-failing' } };
 }
 
 /** The engine keeps a link that still makes progress, however slowly. */

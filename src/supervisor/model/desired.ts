@@ -28,6 +28,7 @@ export function desiredAttributes(model: Model, score: string | null, now: numbe
     protection: isHeld ? undefined : protection,
     ...journalAttributes(model),
     sync_points: model.sync_points,
+    pending: isActive(model) ? model.pending : model.pending && null,
     silent_link: witness === undefined ? undefined : silentLink(model),
     ...{ last_failure, replaced, witness, advice, candidate, forced_boot, settings, disk_claim },
   };

@@ -76,6 +76,7 @@ export interface Model {
   readonly replaced?: string | null;
   readonly sync_points?: string | null;
   readonly witness?: string | null;
+  readonly pending?: string | null;
   readonly advice?: string | null;
   readonly candidate?: string;
   readonly disk_claim?: string;

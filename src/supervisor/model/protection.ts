@@ -13,14 +13,16 @@ export const primaryConditions = [
   'unhealthy',
 ] as const;
 
+export const NO_SECONDARY = 'no secondary is connected';
+
 /** The reported problems of a running guest, each with its reason. */
 export interface Problems {
   readonly crashed?: string | undefined;
   readonly unhealthy?: Problem | string | undefined;
   /** Why replication has stopped. */
   readonly replication?: Problem | undefined;
-  /** A demote waits for the sync. */
-  readonly move?: Problem | undefined;
+  /** A demote waits for the sync, or the sync cannot keep up. */
+  readonly sync?: Problem | undefined;
 }
 
 export type GuestProtection =
@@ -29,10 +31,10 @@ export type GuestProtection =
 
 /** Returns the most severe condition that applies, with its reason. Pure. */
 export function deriveProtection(state: GuestState, problems: Problems = {}): GuestProtection {
-  const { crashed, unhealthy, replication, move } = problems;
+  const { crashed, unhealthy, replication, sync } = problems;
   if (crashed !== undefined) return { name: 'crashed', reason: crashed };
   if (state === 'frozen') return { name: 'frozen', reason: 'the secondary does not respond', ...replication };
   if (unhealthy !== undefined) return { name: 'unhealthy', ...asProblem(unhealthy) };
-  if (state === 'solo') return { name: 'unprotected', reason: 'no secondary is connected', ...replication };
-  return state === 'syncing' && move ? { name: state, ...move } : { name: state, reason: null };
+  if (state === 'solo') return { name: 'unprotected', reason: NO_SECONDARY, ...replication };
+  return state === 'syncing' && sync ? { name: state, ...sync } : { name: state, reason: null };
 }

@@ -119,6 +119,10 @@ export const SCHEDULE = {
   }),
   verify: ({ started_at }, last) => after(started_at, last, limits.verify_ms),
   probe_record: whenQuiet(({ probed_at }, last) => after(probed_at, last, limits.probe_record_ms)),
+  /** No event announces an edit of the domain XML. */
+  pending: whenQuiet(({ observation }, last) =>
+    observation?.engine ? last.ended_at + limits.pending_check_ms : Infinity,
+  ),
   cib_file: ({ started_at }, last) => after(started_at, last, limits.tick_ms),
   /** A change of the configuration can delete the added settings. While there is none, the interval doubles each time. */
   cib_settings: whenQuiet(({ started_at, cib_change }, last) => {

@@ -1,6 +1,6 @@
 // Compares the guest's interfaces on the two nodes, and decides where the guest should run. Pure.
 import { limits } from '../../common/limits.js';
-import type { Problem } from '../../common/reason-code.js';
+import type { CodedProblem } from '../../common/reason-code.js';
 import type { PortStatus } from '../../engine/messages.js';
 
 /**
@@ -48,7 +48,11 @@ function isLost({ state }: Link, peer: LinkState | undefined): boolean {
 }
 
 /** Why the guest is unreachable on this node, or why it should not move here. Release 0.4.0 matches a secondary's wording. */
-export function networkProblem(links: readonly Link[], peer: PeerLinks, runsGuest: boolean): Problem | null {
+export function networkProblem(
+  links: readonly Link[],
+  peer: PeerLinks,
+  runsGuest: boolean,
+): CodedProblem | null {
   const lost = links.find((link, at) => isLost(link, peer?.[at]));
   if (lost) {
     const reason = `the guest ${runsGuest ? 'is' : 'would be'} unreachable on ${lost.device}: ${lost.reason ?? lost.state}`;

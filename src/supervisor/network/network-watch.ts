@@ -5,7 +5,7 @@
 // only while it hears the primary.
 import { monotonic } from '../../common/clock.js';
 import { limits } from '../../common/limits.js';
-import type { Problem } from '../../common/reason-code.js';
+import type { CodedProblem } from '../../common/reason-code.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { READY_SCORE, YIELDING_SCORE, type NetworkStance } from '../../fencing/promotion/score.js';
 import { promotionScores } from '../../pacemaker/simulate.js';
@@ -56,7 +56,7 @@ export class NetworkWatch {
     return this.#links.length === 0 ? undefined : formatLinks(this.#links);
   }
 
-  problem({ state }: Pick<Engine, 'state'>): Problem | null {
+  problem({ state }: Pick<Engine, 'state'>): CodedProblem | null {
     return networkProblem(this.#links, this.#peer, runsGuest(state));
   }
 

@@ -3,6 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { createConnection, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { coded } from '../../../src/common/reason-code.js';
 import { limits } from '../../../src/common/limits.js';
 import { AgentWatch, pingAgent, type PingResult } from '../../../src/supervisor/health/agent-watch.js';
 import {
@@ -36,9 +37,17 @@ test.each([
   [condition({ ack_wait_ms: 2_999 }), 'protected', null],
   [condition({ ack_wait_ms: 3_000 }), 'unhealthy', expect.stringMatching(/sync link is too slow/) as string],
   [condition({ state: 'frozen', ack_wait_ms: 9_000, last_error: 'lost' }), 'frozen', 'lost'],
-  [condition({}, { guest_problem: 'script failed' }), 'unhealthy', 'script failed'],
-  [condition({ state: 'frozen', last_error: 'lost' }, { guest_problem: 'silent' }), 'frozen', 'lost'],
-  [condition({ state: 'in-sync' }, { replica_problem: 'ENOSPC' }), 'unready', 'ENOSPC'],
+  [condition({}, { guest_problem: coded('health-check', 'script failed') }), 'unhealthy', 'script failed'],
+  [
+    condition({ state: 'frozen', last_error: 'lost' }, { guest_problem: coded('agent-silent', 'silent') }),
+    'frozen',
+    'lost',
+  ],
+  [
+    condition({ state: 'in-sync' }, { replica_problem: coded('directory-unwritable', 'ENOSPC') }),
+    'unready',
+    'ENOSPC',
+  ],
 ])('condition %#', (found, name, reason) => {
   expect(found).toMatchObject({ name, reason });
 });
@@ -52,8 +61,13 @@ test('a condition has the reason code of the problem that it reports, and of no 
   expect(condition({ ack_wait_ms: 3_000, ...error })?.cause).toEqual({ code: 'slow-link' });
   expect(condition(error, { guest_problem: network })?.cause).toEqual(network.cause);
   expect(condition({ state: 'in-sync' }, { replica_problem: network })?.cause).toEqual(network.cause);
-  expect(condition({ state: 'solo', ...error }, { guest_problem: 'silent' })?.cause).toBeUndefined();
+  expect(
+    condition({ state: 'solo', ...error }, { guest_problem: coded('agent-silent', 'silent') })?.cause,
+  ).toEqual({ code: 'agent-silent' });
+  expect(condition({ disks_refuse: true })?.cause).toEqual({ code: 'disk-failing' });
   expect(condition({ state: 'syncing', ...error })?.cause).toBeUndefined();
+  const limited = { code: 'resync-limited', node: 'n2' } as const;
+  expect(condition({ state: 'syncing', ...error, last_error_cause: limited })?.cause).toEqual(limited);
 });
 
 test('a later error of the link does not hide the disk that stops the guest', () => {
