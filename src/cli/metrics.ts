@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
 import type { Environment } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
-import { clusterDenial } from '../monitoring/cluster-access.js';
+import { clusterDenial } from '../pacemaker/cluster-access.js';
 import { parseListenAddress, serveMetrics } from '../monitoring/metrics-server.js';
 import { formatMetrics } from '../monitoring/metrics.js';
 import { readOverview } from '../monitoring/overview.js';

@@ -4,7 +4,7 @@ import type { Environment } from '../common/paths.js';
 import { printable } from '../common/printable.js';
 import { writeAll } from '../common/write-all.js';
 import { resourceOfArgument } from '../actions/context.js';
-import { clusterDenial } from '../monitoring/cluster-access.js';
+import { clusterDenial } from '../pacemaker/cluster-access.js';
 import { describeInstance } from '../monitoring/describe-instance.js';
 import { readOverview, type Overview, type VmOverview } from '../monitoring/overview.js';
 import { readHazards, type Hazards } from '../monitoring/read-hazards.js';

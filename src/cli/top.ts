@@ -6,7 +6,7 @@ import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { Environment } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
-import { clusterDenial } from '../monitoring/cluster-access.js';
+import { clusterDenial } from '../pacemaker/cluster-access.js';
 import { readOverview } from '../monitoring/overview.js';
 import { RateHistory } from '../monitoring/rates.js';
 import { topScreen, type TopVm } from '../monitoring/top-screen.js';

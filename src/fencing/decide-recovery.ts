@@ -1,10 +1,11 @@
 // What a node does with a failover journal that has outlived its guest. Pure. See native/tests/cluster_model/journal.
 import { limits } from '../common/limits.js';
 import { ignoreEarlierFencing, type ClusterView } from '../pacemaker/cluster-view.js';
+import { manualConfirmation } from '../pacemaker/obstacles.js';
 import type { NodeStates } from '../state/attribute.js';
 import type { OldPrimary } from '../state/journal-attributes.js';
 import { judgeJournal } from './journal-rules.js';
-import { manualConfirmation, whyNotPromoted } from './proof.js';
+import { whyNotPromoted } from './proof.js';
 
 export interface RecoveryEvidence {
   readonly resource: string;

@@ -2,9 +2,10 @@ import { CONSTRAINT_REMEDY, isRestoring, type FencingConstraint } from '../pacem
 import type { ClusterView } from '../pacemaker/cluster-view.js';
 import { eraOf } from '../common/era.js';
 import { limits } from '../common/limits.js';
+import { manualConfirmation } from '../pacemaker/obstacles.js';
 import { mayHaveCopy } from './peer-state.js';
 import type { Evidence, EngineEvidence } from './evidence.js';
-import { manualConfirmation, whyFencingIsUnreliable, downReason } from './proof.js';
+import { whyFencingIsUnreliable, downReason } from './proof.js';
 import { grantHolder, hasOnlyLinkFailed } from './witness-rules.js';
 import { sameToken, type OutdateToken, type OutdateTokens } from './outdate-token.js';
 

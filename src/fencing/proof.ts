@@ -30,12 +30,6 @@ export function downReason(
   return allowUnfenced && !fencing && managed && !view.maintenance ? 'fenced' : undefined;
 }
 
-/** The operator's remedy when fencing does not complete. Pacemaker stops trying after `stonith-max-attempts`. */
-export function manualConfirmation(nodes: readonly string[]): string {
-  const forEach = (command: string) => nodes.map((node) => `${command} ${node}`).join(' or ');
-  return `run ${forEach('pcs stonith fence')}, or only if it is off, run: ${forEach('stonith_admin --confirm')}`;
-}
-
 /** Returns why fencing is unreliable, unless `allow_unfenced` accepts that. Pure. */
 export function whyFencingIsUnreliable(
   { fencing, non_power_agent }: ClusterView,

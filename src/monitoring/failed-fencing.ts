@@ -1,6 +1,6 @@
 // Pacemaker stops retrying a fencing after `stonith-max-attempts`. A repaired device then needs a new request.
-import { manualConfirmation } from '../fencing/proof.js';
 import type { FencingRecord } from '../pacemaker/fencing-history.js';
+import { manualConfirmation } from '../pacemaker/obstacles.js';
 import type { Verdict, VmEvidence } from './assess.js';
 
 /** Replaces the next step of a VM that waits for a fencing which has failed. Queries the fencer only if a node needs fencing. */

@@ -48,3 +48,9 @@ export function promotionObstacle(
     `end the maintenance mode, or run: pcs resource manage ${resource}`,
   ];
 }
+
+/** The operator's remedy when fencing does not complete. Pacemaker stops trying after `stonith-max-attempts`. */
+export function manualConfirmation(nodes: readonly string[]): string {
+  const forEach = (command: string) => nodes.map((node) => `${command} ${node}`).join(' or ');
+  return `run ${forEach('pcs stonith fence')}, or only if it is off, run: ${forEach('stonith_admin --confirm')}`;
+}

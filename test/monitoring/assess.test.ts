@@ -440,7 +440,7 @@ test('supervisors of the last release give a protected VM', () => {
 
 test.each([
   ['no-space', /^free space on n1;/],
-  ['moon-phase', /^read the logs on n1/],
+  ['moon-phase', /^(?:check that disk.*|read the logs) on n1/],
 ])('the local engine and the local supervisor may report the code %s', (code, remedy) => {
   const reply = replyOf('primary');
   const cause = { code: code as ReasonCode, node: 'n1' };

@@ -6,6 +6,7 @@ import {
   type FencingConstraint,
 } from '../../pacemaker/fencing-constraint.js';
 import type { ClusterView } from '../../pacemaker/cluster-view.js';
+import { manualConfirmation } from '../../pacemaker/obstacles.js';
 import {
   isComplete,
   isOwn,
@@ -17,7 +18,7 @@ import {
 } from '../decide.js';
 import { mayRunOn } from '../peer-state.js';
 import type { Evidence } from '../evidence.js';
-import { manualConfirmation, whyFencingIsUnreliable, whyNotPromoted } from '../proof.js';
+import { whyFencingIsUnreliable, whyNotPromoted } from '../proof.js';
 import { grantHolder, replaceableFencing } from '../witness-rules.js';
 
 /** What a promotion waits for: proof that `node` runs no guest, or the witness's grant in spite of `node`. */

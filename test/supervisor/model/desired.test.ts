@@ -92,6 +92,7 @@ test('a stop deletes the attributes of the instance, but leaves the witness repo
     hazards: '[]',
     media: '[]',
     witness: '{}',
+    pending: '[]',
   } as const;
   const values = desiredAttributes(model('protected', stopping, { links: 'up' }), '10000', 1);
   const remaining = Object.entries(NODE_ATTRIBUTES).filter(

@@ -1,7 +1,6 @@
 // Tells a caller who may not query Pacemaker from a Pacemaker that is down. The tools report both as a failed connection.
-import { execa } from 'execa';
 import { AgentError } from '../common/error.js';
-import { limits } from '../common/limits.js';
+import { tool } from './tools.js';
 
 /** Whether the failed query of the cluster is due to the caller's permissions. Never throws. */
 export async function isClusterDenied(error: unknown): Promise<boolean> {
@@ -9,9 +8,8 @@ export async function isClusterDenied(error: unknown): Promise<boolean> {
     return false;
   // Pacemaker's ACLs can also refuse a member of the group.
   if (/permission denied|insufficient privileges/i.test(error.message)) return true;
-  const options = { reject: false, stdin: 'ignore', timeout: limits.look_up_ms } as const;
-  const { stdout } = await execa('id', ['--groups', '--name'], options);
-  return !stdout.split(' ').includes('haclient');
+  const groups = await tool('id', ['--groups', '--name']).catch(() => '');
+  return !groups.split(' ').includes('haclient');
 }
 
 export function clusterDenial(): AgentError {
