@@ -1,0 +1,91 @@
+// The commands as a scheduled job or a monitoring account runs them. `scenarios/operations` repeats this on a cluster.
+import { chmod, copyFile, cp, mkdir, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { execa } from 'execa';
+import { expect, inject } from 'vitest';
+import { eventually } from '../fixtures/eventually.js';
+import { Host } from '../fixtures/host.js';
+import { testWith } from '../fixtures/prerequisites.js';
+
+const test = testWith('root');
+
+test('--if-primary leaves the work to another node, without any PATH', async () => {
+  const host = await Host.create();
+  const cluster = join(host.folder, 'cluster');
+  await copyFile(join(cluster, 'cib.xml'), join(cluster, 'configuration.xml'));
+  const env = { PATH: '', KEMARI_SYSTEM_PATH: host.env['PATH'] ?? '' };
+  const jobs = [`backup vm1 ${host.folder}/backup --if-primary`, 'verify vm1 --if-primary'];
+  for (const job of jobs) {
+    const { code, stderr } = await host.run(job, env);
+    expect([code, stderr]).toEqual([0, expect.stringContaining('no node runs its guest')]);
+  }
+  await host.setAttribute('kemari-vm1-disk', 'n2', '2:n2:solo:primary');
+  for (const job of jobs) expect(await host.run(job, env)).toMatchObject({ code: 0, stdout: '', stderr: '' });
+  expect(await host.run('verify vm9 --if-primary', env)).toMatchObject({
+    code: 1,
+    reason: expect.stringContaining('no VM vm9') as string,
+  });
+});
+
+test('a backup on or below an unmounted entry of fstab is refused', async () => {
+  const host = await Host.create({ status: { role: 'primary', state: 'protected', generation: 2 } });
+  const image = join(host.folder, 'vdb.img');
+  await writeFile(image, Buffer.alloc(4096));
+  await host.writeDomain({
+    devices: `<disk type='file'><source file='${image}'/><target dev='vdb'/><readonly/></disk>`,
+  });
+  expect(await host.run('start')).toMatchObject({ code: 0 });
+  await host.awaitState('protected', 2);
+  await host.setCib('protected', (cib) => cib.replace('/etc/kemari/vm1.xml', host.config));
+  const point = join(host.folder, 'backup');
+  const env = { LIBMOUNT_FSTAB: join(host.folder, 'fstab') };
+  await mkdir(point);
+  await writeFile(env.LIBMOUNT_FSTAB, `/dev/none ${point} ext4 noauto 0 0\n`);
+  for (const directory of [point, `${point}/vm1/today`])
+    expect(await host.run(`backup vm1 ${directory} --if-primary`, env)).toMatchObject({
+      code: 1,
+      reason: expect.stringContaining(`${point} holds ${directory}, but is not mounted`) as string,
+    });
+  // The mock engine serves no disks, so the backup ends at its next step.
+  expect((await host.run(`backup vm1 ${point}-2`, env)).reason).toContain('does not serve its disks');
+});
+
+test('a user without permission gets a message, and no value', async () => {
+  const host = await Host.create({ status: { role: 'primary', state: 'protected', generation: 2 } });
+  expect(await host.run('start')).toMatchObject({ code: 0 });
+  await eventually('the engine', async () =>
+    (await host.run('metrics')).stdout.includes('kemari_engine_up{vm="vm1"} 1'),
+  );
+  // The checkout and Node.js may be in root's home directory.
+  const copy = join(host.folder, 'public');
+  await cp(dirname(inject('kemari')), copy, { recursive: true });
+  await copyFile(process.execPath, join(copy, 'node'));
+  for (const path of [host.folder, copy]) await chmod(path, 0o755);
+  const asNobody = (...words: string[]) =>
+    execa(join(copy, 'node'), [join(copy, 'kemari.cjs'), ...words], {
+      ...{ uid: 65534, gid: 65534, cwd: '/' },
+      ...{ env: host.env, extendEnv: false, reject: false },
+    });
+  const mockStatus = (script: string) =>
+    writeFile(join(host.folder, 'bin', 'crm_mon'), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+
+  await mockStatus('echo "<pacemaker-result/>"');
+  const metrics = await asNobody('metrics');
+  expect(metrics.stdout).toContain('kemari_cluster_up 1');
+  expect(metrics.stdout).not.toContain('kemari_engine_up{');
+  expect(metrics.stderr).toContain('run kemari metrics as root');
+  const status = await asNobody('status');
+  expect([status.exitCode, status.stdout]).toEqual([4, expect.stringContaining('only root may see')]);
+
+  await mockStatus('exit 102');
+  for (const [exitCode, ...words] of [
+    [4, 'metrics'],
+    [4, 'status'],
+    [1, 'status', '--wait'],
+  ] as const)
+    expect(await asNobody(...words)).toMatchObject({
+      exitCode,
+      stdout: '',
+      stderr: expect.stringContaining('may not query Pacemaker') as string,
+    });
+});
