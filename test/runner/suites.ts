@@ -396,7 +396,7 @@ export const LONG_SUITES: readonly Suite[] = [
   },
   {
     name: 'busy',
-    description: 'Failovers beside a busy Pacemaker, deferred stops, and a standby during a long sync',
+    description: 'Failovers beside a busy Pacemaker, and a standby during a long sync',
     packages: [...CLUSTER, ...QUORUM_DEVICE],
     vitest: [scenarios('busy')],
   },
