@@ -15,6 +15,7 @@ import { selectHardwareVersion } from './hardware-version.js';
 import { resolveHpet } from './hpet.js';
 import { resolveMacAddresses, resolveUuid } from './identity.js';
 import { resolveMachine } from './machine.js';
+import { reportImpliedNesting } from './nesting.js';
 import {
   assignBridges,
   missingBridgeOptions,
@@ -44,6 +45,7 @@ const FOR_QEMU: Resolvers = {
     replaceForeignLoader,
     resolveUuid,
     resolveMacAddresses,
+    reportImpliedNesting,
   ],
   atStart: [resolveCpu, resolveHpet, selectFirmware, resolveNvram, resolveNetworks, resolveVolumes],
   afterImport: [reportMissingNvram, selectHardwareVersion, pinAddresses, warnOfPassthrough],

@@ -7,7 +7,7 @@ const ONLINE_MAX = 64;
 /** More vCPUs need an IOMMU for interrupt remapping. */
 const POSSIBLE_MAX = 255;
 /** A checkpoint does not contain the state of nested guests. */
-const NESTING = ['svm', 'vmx'];
+export const NESTING = ['svm', 'vmx'];
 /** Features that depend on vmx or svm. An expanded host-model lists them. */
 const NESTING_DETAIL =
   /^(vmx-.*|npt|lbrv|svm-lock|nrip-save|tsc-scale|vmcb-clean|flushbyasid|decodeassists|pause-filter|pfthreshold|avic|v-vmsave-vmload|vgif|vnmi|svme-addr-chk)$/;
