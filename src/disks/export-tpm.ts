@@ -1,6 +1,6 @@
 // Returns the TPM state to libvirt.
 import { existsSync } from 'node:fs';
-import { link, utimes } from 'node:fs/promises';
+import { chmod, link, utimes } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { mkdirDurably, syncPath, writeDurably } from '../common/durable-file.js';
 import { AgentError, messageOf } from '../common/error.js';
@@ -41,8 +41,7 @@ export async function exportTpm(vm: ConfiguredVm): Promise<Exported> {
     const image = await readImage('tpm', tpm.path);
     if (!image || isBlank(image)) throw new Error('the file is missing or blank; run this on the other node');
     const state = await convertTpmState(engineOf(vm), 'export', image.data);
-    // libvirt gives the last directory to swtpm's user at each start. That user must be able to reach it.
-    await mkdirDurably(dirname(tpm.libvirt_directory), 0o711);
+    await createReachable(dirname(tpm.libvirt_directory));
     await mkdirDurably(tpm.libvirt_directory, 0o700);
     const previous = existsSync(file) ? freeName(file) : null;
     if (previous !== null) await link(file, previous);
@@ -54,6 +53,18 @@ export async function exportTpm(vm: ConfiguredVm): Promise<Exported> {
   } catch (error) {
     throw new AgentError('refused', `failed to export ${tpm.path}: ${messageOf(error)}`, { cause: error });
   }
+}
+
+/**
+ * libvirt gives the last directory to swtpm's user at each start, but corrects no parent. That user must be able to
+ * pass each new parent, whatever the umask.
+ */
+export async function createReachable(directory: string): Promise<void> {
+  if (existsSync(directory)) return;
+  await createReachable(dirname(directory));
+  await mkdirDurably(directory, 0o711);
+  await chmod(directory, 0o711);
+  await syncPath(directory);
 }
 
 function freeName(file: string): string {
