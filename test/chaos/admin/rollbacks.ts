@@ -9,8 +9,8 @@ import { IMAGE } from '../guest.js';
 import { poweredOff } from '../pending-fencing.js';
 import type { Action, AdminContext } from './action.js';
 
-/** The engine clears the bits of its bitmap files every 30 s. The ages lie on both sides of that time. */
-const AGES_S = [2, 10, 40];
+/** The engine needs about 2 s to record a sync point. It clears the bits of its bitmap files every 30 s. */
+const AGES_S = [5, 15, 40];
 
 async function takeSnapshot(context: AdminContext, node: string, is_stopped: boolean): Promise<Snapshot> {
   const { guest } = context;
