@@ -86,6 +86,9 @@ describe('if the node has run the guest alone since its rollback', () => {
 
   test('after a boot from a clean state, the other node keeps its disk until the operator follows the advice', async () => {
     const cluster = await startWithoutReboots();
-    await expectChoice(cluster, await snapshotOfDisabled(cluster), () => Promise.resolve());
+    const snapshot = await snapshotOfDisabled(cluster);
+    // The snapshot also has the CIB in which the VM is disabled.
+    const enable = ['pcs', 'resource', 'enable', `${cluster.guest.resource}-clone`];
+    await expectChoice(cluster, snapshot, () => cluster.guest.lab.node(snapshot.node).run(enable));
   });
 });
