@@ -60,12 +60,22 @@ groups:
           description: Run "kemari status {{ $labels.vm }}" on a cluster node for the cause and the next step.
 
       - alert: KemariHostHazard
-        expr: max by (vm, cause, node) (kemari_vm_host_hazard{cause!="ram-mismatch"})
+        expr: max by (vm, cause, node) (kemari_vm_host_hazard{cause!~"ram-mismatch|peer-unreported"})
         labels:
           severity: critical
         annotations:
           summary: Node {{ $labels.node }} puts VM {{ $labels.vm }} at risk ({{ $labels.cause }})
           description: Run "kemari status {{ $labels.vm }}" on a cluster node for the reason and the next step. Do not restart the resource.
+
+      # The delay covers the reboot of a spare node.
+      - alert: KemariBootWouldWait
+        expr: max by (vm, cause, node) (kemari_vm_host_hazard{cause="peer-unreported"})
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The next boot of VM {{ $labels.vm }} would wait for node {{ $labels.node }}
+          description: Run "kemari status {{ $labels.vm }}" on a cluster node for the reason and the next step.
 
       - alert: KemariRamMismatch
         expr: max by (vm, cause, node) (kemari_vm_host_hazard{cause="ram-mismatch"})

@@ -6,7 +6,7 @@ import { AgentError, messageOf } from '../common/error.js';
 import { libraryDir, pathsOf, type Environment, type ResourcePaths } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
 import { qemuOf } from '../config/engine-spec.js';
-import { checkHostSupport } from '../config/host-support.js';
+import { checkHostSupport, missingForNetwork } from '../config/host-support.js';
 import { inspectConfig } from '../config/read-config.js';
 import { checkRequirements } from '../config/requirements.js';
 import { addressesOf } from '../config/sync-addresses.js';
@@ -18,7 +18,7 @@ import { exitCode } from '../pacemaker/exit-codes.js';
 import { readParameters, type ParameterValues } from '../pacemaker/parameters.js';
 import { initialParameters, recordedParameters } from '../pacemaker/workarounds/parameter-record.js';
 import { withoutReplacedMedia } from '../state/changed-media.js';
-import { readLaunch } from '../state/launch.js';
+import { readLaunch, readSpec } from '../state/launch.js';
 import { readSettingsRecord } from '../state/settings-record.js';
 import { ADDRESS_NAMES } from '../supervisor/settings/apply-settings.js';
 
@@ -73,7 +73,10 @@ export async function checkStartCommand(resource: string, env: Environment): Pro
     const values = readParameters(parameters);
     const { vm } = await checkStart(values, paths, env);
     await checkAgainstInstance(vm, values, paths);
+    await checkDiskSources(vm, values, paths);
     await checkHostOnce(vm, paths);
+    const [missing] = await missingForNetwork(vm, hostProbes());
+    if (missing !== undefined) throw new AgentError('missing-requirement', missing);
   } catch (error) {
     // A cluster or a resolver that does not answer says nothing about the next start.
     if (!(error instanceof AgentError && error.code === 'unavailable')) writeAll(1, messageOf(error));
@@ -89,6 +92,22 @@ async function checkAgainstInstance(vm: Vm, values: ParameterValues, paths: Reso
   const { rejected = {} } = (await readSettingsRecord(paths.run_dir)) ?? {};
   if (ADDRESS_NAMES.some((name) => name in rejected))
     syncEndpoints(await addressesOf(values), values.sync_port, node);
+}
+
+/** Another file lacks the writes that the guest has made since it was copied. */
+async function checkDiskSources(vm: Vm, { config }: ParameterValues, paths: ResourcePaths): Promise<void> {
+  for (const { name, source, read_only } of (await readSpec(paths)).machine.disks) {
+    const next = vm.disks.find((disk) => disk.name === name)?.source;
+    if (read_only || source.kind !== 'local' || next?.kind !== 'local' || next.path === source.path) continue;
+    // A path that is gone has its own hazard.
+    const used = await stat(source.path).catch(() => undefined);
+    const named = await stat(next.path);
+    if (used && (used.dev !== named.dev || used.ino !== named.ino))
+      throw new AgentError(
+        'bad-config',
+        `${config} names ${next.path} for ${name}, but the guest writes to ${source.path}: undo the edit, and see "Move a disk to other storage" in docs/storage.md`,
+      );
+  }
 }
 
 /** A start leaves these checks to QEMU. They run QEMU too, so a pass holds until the domain or QEMU changes. */

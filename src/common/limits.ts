@@ -285,6 +285,8 @@ export const limits = {
   next_boot_answer_ms: 20_000,
   /** The pause between two checks of the CD-ROM images while the guest has no replica. */
   media_unpaired_check_ms: 5_000,
+  /** How long the other nodes must lack a CD-ROM image before a primary that has it empties the drive. */
+  media_grace_ms: 30_000,
   /** Interval for trying a passphrase again that has failed, if no file has changed. */
   unlock_retry_ms: 60_000,
   /** How long a passed check of a Ceph user's capabilities holds. Each check adds a line to Ceph's audit log. */

@@ -1,4 +1,4 @@
-// Decides which CD-ROM image a guest cannot do without. Every other drive is empty while its image is missing. Pure.
+// Decides which CD-ROM image a guest boots from. Every other drive is empty while its image is missing. Pure.
 import type { MachineSpec } from './machine-spec.js';
 
 type Optional<Value> = Value | null | undefined;
@@ -25,11 +25,18 @@ export function bootDrive<Drive extends Ordered & { readonly medium: Optional<st
   return loaded.toSorted((one, other) => (one.boot_order ?? 0) - (other.boot_order ?? 0))[0];
 }
 
-/** The target name of {@link bootDrive} in the engine's configuration. */
-export function bootDriveName({ kernel, disks, cdroms = [] }: MachineSpec): string | undefined {
-  const drives = cdroms.map(({ properties: { bootindex }, ...drive }) => ({
-    ...drive,
-    boot_order: bootindex === undefined ? undefined : Number(bootindex),
-  }));
-  return bootDrive({ kernel, disks, cdroms: drives })?.name;
+/**
+ * The drive whose medium the firmware tries before any disk. The guest may run from it, even if it has a disk.
+ * @param loaded the names of the drives that have a medium
+ */
+export function leadingDrive(
+  { kernel, disks, cdroms = [] }: Pick<MachineSpec, 'kernel' | 'disks' | 'cdroms'>,
+  loaded: readonly string[],
+): string | undefined {
+  if (typeof kernel === 'string') return undefined;
+  const firstDisk = Math.min(...disks.map(({ boot_order }) => boot_order ?? Infinity));
+  return cdroms
+    .map(({ name, properties }) => ({ name, order: Number(properties['bootindex'] ?? Infinity) }))
+    .filter(({ name, order }) => name !== undefined && loaded.includes(name) && order < firstDisk)
+    .toSorted((one, other) => one.order - other.order)[0]?.name;
 }

@@ -2,9 +2,12 @@
 //
 // The guest and its replica must have the same medium. Each instance publishes the images that it lacks. An unprotected
 // primary empties a drive whose image no other instance has. The next cold boot uses the image again if it has returned.
+// A missing image that the guest may have booted from is a hazard instead.
+import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
-import { bootDriveName } from '../../config/boot-medium.js';
+import type { Problem } from '../../common/reason-code.js';
+import { leadingDrive } from '../../config/boot-medium.js';
 import { withEngine } from '../../engine/client.js';
 import { stampOf } from '../../host/reachable.js';
 import { parseNodeState, type NodeState } from '../../state/attribute.js';
@@ -38,6 +41,8 @@ export class MediaWatch {
   readonly #parts: SupervisorParts;
   /** The last failure, which is logged once. */
   #failure: string | undefined;
+  /** Since when all other instances have lacked the image of each drive. */
+  #lackingSince: ReadonlyMap<string, number> = new Map();
 
   constructor(parts: SupervisorParts) {
     this.#parts = parts;
@@ -65,11 +70,33 @@ export class MediaWatch {
       const isMissing = wanted !== null && !(await stampOf(wanted, 'readable'));
       own.push({ ...local, ...(isMissing && { missing: wanted }) });
     }
-    store.update({ media: JSON.stringify(own) });
-    if (state !== 'solo' || store.model.protect === false) return;
+    const loaded = own.filter(({ medium }) => medium !== null).map(({ name }) => name);
+    const leading = own.find(({ name }) => name === leadingDrive(machine, loaded));
+    const next_boot = { ...store.model.next_boot, medium: this.#bootHazard(leading) };
+    store.update({ media: JSON.stringify(own), next_boot });
+    const mayEmpty = state === 'solo' && store.model.protect !== false;
     const peers = [...instances.keys()].map((node) => published.get(node));
-    for (const drive of drivesToEmpty(own, peers))
-      if (drive.name !== bootDriveName(machine)) await this.#empty(drive, [...instances.keys()]);
+    const lacking = mayEmpty ? drivesToEmpty(own, peers).filter((drive) => drive !== leading) : [];
+    for (const drive of this.#withoutRecentLosses(lacking)) await this.#empty(drive, [...instances.keys()]);
+  }
+
+  #bootHazard(drive: DriveReport | undefined): Problem | undefined {
+    if (drive?.missing === undefined) return undefined;
+    const { node, resource } = this.#parts.launch;
+    return {
+      reason: `the guest boots from ${drive.name}, and ${drive.missing} is missing on ${node}: copy it there; or, if the guest does not need it, run on the primary: kemari media ${resource} ${drive.name} --eject`,
+      cause: { code: 'need-missing' },
+    };
+  }
+
+  /** A node that has just started may still mount the image's storage. An image that this node lacks too is gone. */
+  #withoutRecentLosses(lacking: readonly DriveReport[]): DriveReport[] {
+    const now = monotonic();
+    const since = new Map(lacking.map(({ name }) => [name, this.#lackingSince.get(name) ?? now]));
+    this.#lackingSince = since;
+    return lacking.filter(
+      ({ name, missing }) => missing !== undefined || now - (since.get(name) ?? now) >= limits.media_grace_ms,
+    );
   }
 
   /** The role of each other node that runs an instance. */

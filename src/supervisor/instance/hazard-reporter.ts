@@ -58,13 +58,13 @@ export class HazardReporter {
 
   /** The findings expire when the instance loses the guest or its replica. */
   #nextBootHazards(): HostHazard[] {
-    const { next_boot, observation } = this.#parts.store.model;
+    const { next_boot, observation, port_trouble } = this.#parts.store.model;
     const state = observation?.engine?.state;
     if (!next_boot || !(runsGuest(state) || state === 'in-sync')) return [];
-    // A start needs the disks too. Their own check names the better remedy.
-    const start = (this.#needs.lack ?? this.#needs.problem) ? undefined : next_boot.start;
+    // A start needs the disks and the guest's network too. Their own checks name the better remedies.
+    const start = (this.#needs.lack ?? this.#needs.problem ?? port_trouble) ? undefined : next_boot.start;
     const peers = state === 'protected' ? next_boot.peers : undefined;
-    return [start, next_boot.records, peers].filter((one) => one !== undefined);
+    return [start ?? next_boot.medium, next_boot.records, peers].filter((one) => one !== undefined);
   }
 
   #hazards(peer: string): HostHazard[] {

@@ -47,7 +47,9 @@ export interface Model {
   readonly host_warning?: string | null;
   readonly clock_hazard?: Problem | undefined;
   /** The findings of `boot/next-boot.ts`. */
-  readonly next_boot?: Readonly<Partial<Record<'start' | 'records' | 'peers', Problem | undefined>>>;
+  readonly next_boot?: Readonly<
+    Partial<Record<'start' | 'records' | 'medium' | 'peers', Problem | undefined>>
+  >;
   readonly top_score_need?: TopScoreNeed;
   /** The fencing constraint of this engine, while it has the guest's only copy. */
   readonly own_constraint?: FencingConstraint | undefined;

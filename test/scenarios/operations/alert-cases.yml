@@ -102,7 +102,12 @@ tests:
       - { series: 'kemari_vm_reply_delay_seconds{vm="a",cause="link-loss",node="n2"}', values: '0.2' }
       - { series: 'kemari_vm_host_hazard{vm="b",cause="image-lost",node="n1"}', values: '1' }
       - { series: 'kemari_vm_host_hazard{vm="b",cause="ram-mismatch",node="n1"}', values: '1' }
+      - { series: 'kemari_vm_host_hazard{vm="c",cause="peer-unreported",node="n3"}', values: '1x64' }
     promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing",vm="c"})
+        eval_time: 16m
+        exp_samples:
+          - { labels: '{alertname="KemariBootWouldWait"}', value: 1 }
       - expr: count by (alertname, cause) (ALERTS{alertstate="firing"})
         eval_time: 0s
         exp_samples:

@@ -60,6 +60,37 @@ test('an edit that QEMU would reject is a hazard', async () => {
   await awaitHazard(host, "unknown machine type 'pc-i440fx-99.0'");
 });
 
+const diskAt = (path: string) =>
+  `<disk type='file' device='disk'><source file='${path}'/><target dev='vda' bus='virtio'/></disk>`;
+
+test('an edit that names a copy of the disk is a hazard', async () => {
+  const host = await Host.create();
+  const used = join(host.folder, 'used.img');
+  const copy = join(host.folder, 'copy.img');
+  for (const image of [used, copy]) await writeFile(image, Buffer.alloc(1 << 20));
+  await host.writeDomain({ devices: diskAt(used) });
+  await host.run('start');
+  await host.writeDomain({ devices: diskAt(copy) });
+  await host.setEngineScript({ status: IN_SYNC });
+  await awaitHazard(host, `names ${copy} for vda, but the guest writes to ${used}`);
+});
+
+test('the loss of an image that precedes the disk in the boot order is a hazard', async () => {
+  const drives = [{ kind: 'cdrom', name: 'hdc', medium: '/nowhere/a.iso' }];
+  const host = await Host.create({ status: { drives } });
+  const image = join(host.folder, 'vm1.img');
+  await writeFile(image, Buffer.alloc(1 << 20));
+  await host.writeDomain({ devices: CDROM + diskAt(image) });
+  const order = "<boot dev='cdrom'/><boot dev='hd'/>";
+  await writeFile(
+    host.config,
+    (await readFile(host.config, 'utf8')).replace(/<kernel>.*<\/cmdline>/s, order),
+  );
+  expect(await host.run('start')).toMatchObject({ code: 0 });
+  await host.setEngineScript({ status: { ...IN_SYNC, drives } });
+  await awaitHazard(host, 'the guest boots from hdc, and /nowhere/a.iso is missing on n1');
+});
+
 test('an instance starts without its CD-ROM image, and reports it', async () => {
   const host = await Host.create({ status: { drives: [{ kind: 'cdrom', name: 'hdc', medium: null }] } });
   await host.writeDomain({ devices: CDROM });

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { parseXml } from '../../../src/common/xml.js';
-import { bootDrive } from '../../../src/config/boot-medium.js';
+import { bootDrive, leadingDrive } from '../../../src/config/boot-medium.js';
 import { describeMissingMedium, missingMedia } from '../../../src/monitoring/missing-media.js';
 import { disabledPredecessors } from '../../../src/monitoring/read-hazards.js';
 import { isNeverProbed } from '../../../src/pacemaker/missing-agent.js';
@@ -89,6 +89,19 @@ test('a guest needs a CD-ROM image only if it has nothing else to boot from', ()
   expect(needed(undefined, undefined)).toBe('/live.iso');
   expect(needed(undefined, 3)).toBeUndefined();
   expect(needed('/vmlinuz', undefined)).toBeUndefined();
+});
+
+test('a guest may run from a loaded drive that precedes its disks', () => {
+  const leading = (boot_order: number | null, loaded: string[], kernel: string | null = null) => {
+    const cdroms = [
+      { name: 'hdb', properties: {} },
+      { name: 'hdc', properties: { bootindex: '2' } },
+    ];
+    return leadingDrive({ kernel, disks: [{ boot_order }], cdroms } as never, loaded);
+  };
+  expect([leading(3, ['hdb', 'hdc']), leading(null, ['hdc'])]).toEqual(['hdc', 'hdc']);
+  const others = [leading(1, ['hdc']), leading(3, ['hdb']), leading(3, ['hdc'], '/vmlinuz')];
+  expect(others).toEqual([undefined, undefined, undefined]);
 });
 
 const loaded: DriveReport = { name: 'hdc', medium: '/a.iso', is_changed: false };
