@@ -50,9 +50,17 @@ export async function clearMismatches(given: MemoryArguments, env: Environment):
   const { resource, supervisor_socket } = pathsOf(resourceOfArgument(given.resource, env), env);
   const reply = await askSupervisor(supervisor_socket, { command: 'clear-mismatches' }, limits.action_ms);
   const cleared_pages = Number(reply['pages']);
+  // A supervisor of release 0.7.0 counts no read errors.
+  const cleared_read_errors = Number(reply['read_errors'] ?? 0);
+  const cleared = [
+    ...(cleared_pages > 0 ? [formatPages(cleared_pages)] : []),
+    ...(cleared_read_errors > 0
+      ? [`${cleared_read_errors} read error${cleared_read_errors > 1 ? 's' : ''}`]
+      : []),
+  ];
   const text =
-    cleared_pages > 0
-      ? `Cleared the report of ${formatPages(cleared_pages)}.`
-      : `This node reports no differing RAM for ${resource}. If another node does, kemari status names it.`;
-  writeAll(1, `${given.json ? JSON.stringify({ resource, cleared_pages }) : text}\n`);
+    cleared.length > 0
+      ? `Cleared the report of ${cleared.join(' and ')}.`
+      : `This node reports no differing RAM and no read errors for ${resource}. If another node does, kemari status names it.`;
+  writeAll(1, `${given.json ? JSON.stringify({ resource, cleared_pages, cleared_read_errors }) : text}\n`);
 }

@@ -45,6 +45,7 @@ export const reasonCodes = [
   'image-lost',
   'need-missing',
   'ram-mismatch',
+  'replica-unreadable',
   'hyperv-clock',
   'bitmap-lost',
   'peer-unreported',

@@ -203,6 +203,8 @@ export const engineStatus = v.object({
   ),
   /** Wrong pages of a replica that this engine has found. Absent for an engine of release 0.5.0. */
   ram_mismatches: v.optional(count),
+  /** Reads of a disk replica that have failed or stalled on this secondary. Absent for an engine of release 0.7.0. */
+  replica_read_errors: v.optional(count),
   /** The nodes that get no replica because of `max_delay`. Absent if there are none. */
   avoided_peers: v.optional(v.array(v.string())),
   /** The guest has ejected a PCI device from this QEMU. Absent otherwise, and up to release 0.7.0. */

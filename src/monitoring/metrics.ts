@@ -56,6 +56,11 @@ const engineMetrics: readonly (readonly [name: string, help: string, read: Reade
   ],
   ['ram_mismatches_total', 'Pages of the replica that differed from the guest', (e) => e.ram_mismatches],
   [
+    'replica_read_errors_total',
+    'Failed or stalled disk reads of the secondary',
+    (e) => e.replica_read_errors,
+  ],
+  [
     'scrub_pass_timestamp_seconds',
     'When the last comparison of all RAM ended',
     (e) => scaled(e.scrub?.pass_ended_ms, 1000),

@@ -74,6 +74,8 @@ const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string) => 
     `do not stop the guest; it moves by itself if another node has a good copy; otherwise run on ${node}: kemari backup ${resource} DIRECTORY`,
   'ram-mismatch': (node, resource) =>
     `before any move, run kemari verify ${resource} --memory on the primary; on both nodes, check the kernel log for memory errors and run kemari selftest; then run on ${node}: kemari verify ${resource} --clear`,
+  'replica-unreadable': (node, resource) =>
+    `check the disks and the kernel log on ${node}; once the guest is protected, run kemari verify ${resource} on the primary; if it passes, run on ${node}: kemari verify ${resource} --clear`,
   'hyperv-clock': (node, resource) =>
     `shut the guest down with pcs resource disable ${resource} --wait; upgrade Kemari on ${node}; then run: pcs resource enable ${resource}`,
   'need-missing': (node) => `repair this on ${node}`,

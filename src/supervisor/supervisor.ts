@@ -157,7 +157,7 @@ export class Supervisor {
         await this.#witness.discardReplica();
         break;
       case 'clear-mismatches':
-        return { pages: await this.#hazards.mismatches.clear() };
+        return await this.#hazards.clear();
       case 'fencing': {
         const explanation = await this.#coordinator.explain();
         // A node without an engine has no cold-boot decision to explain.

@@ -322,6 +322,7 @@ const REMEDIES: Record<ReasonCode, readonly [condition: keyof typeof REPORTS, no
     'directory-unwritable': ['unhealthy', '', /^free space on n1/],
     'image-lost': ['unhealthy', '', /^do not stop the guest;.*run on n1: kemari backup vm1/],
     'ram-mismatch': ['unhealthy', '', /run on n1: kemari verify vm1 --clear$/],
+    'replica-unreadable': ['unhealthy', '', /^check the disks.*run on n1: kemari verify vm1 --clear$/],
     'hyperv-clock': ['unhealthy', ':n2', /upgrade Kemari on n2; then run: pcs resource enable vm1$/],
     'bitmap-lost': ['unhealthy', '', /run on n1: pcs resource ban vm1-clone n1 .* kemari invalidate vm1/],
     'peer-unreported': ['unhealthy', ':n3', /^start n3/],

@@ -103,7 +103,7 @@ export const diskCommands: readonly Command[] = [
     ],
     switches: [
       { name: 'memory', summary: "Compare the replica's RAM with the guest's" },
-      { name: 'clear', summary: "Only clear this node's report of differing RAM" },
+      { name: 'clear', summary: "Only clear this node's reports of differing RAM and of read errors" },
       ifPrimary,
       json,
     ],

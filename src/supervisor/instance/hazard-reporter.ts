@@ -4,6 +4,7 @@ import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { formatHazards, type HostHazard } from '../../state/hazard-attribute.js';
 import type { SupervisorParts } from '../cluster/parts.js';
 import { RamMismatches } from '../health/ram-mismatches.js';
+import { ReadErrors } from '../health/read-errors.js';
 import { describeDelay, ReplyDelay, type Delay } from '../health/reply-delay.js';
 import type { ReplicaWatch } from '../health/replica-watch.js';
 import { DirectoryProbe } from '../health/directory-probe.js';
@@ -17,7 +18,8 @@ const EJECTED: HostHazard = {
 
 /** Reports what is wrong with this host or with the secondary although the guest may be protected. */
 export class HazardReporter {
-  readonly mismatches: RamMismatches;
+  readonly #mismatches: RamMismatches;
+  readonly #readErrors: ReadErrors;
   readonly #parts: SupervisorParts;
   readonly #needs: ReplicaWatch;
   readonly #directories: readonly DirectoryProbe[];
@@ -27,12 +29,18 @@ export class HazardReporter {
   constructor(parts: SupervisorParts, needs: ReplicaWatch) {
     this.#parts = parts;
     this.#needs = needs;
-    this.mismatches = new RamMismatches(parts.paths.state_dir);
+    this.#mismatches = new RamMismatches(parts.paths.state_dir);
+    this.#readErrors = new ReadErrors(parts.paths.state_dir);
     this.#directories = [parts.paths.state_dir, parts.paths.run_dir].map((path) => new DirectoryProbe(path));
   }
 
   get delay(): Delay | undefined {
     return this.#delay.current;
+  }
+
+  /** Clears the hazards that last until `kemari verify --clear`, and returns their counts. */
+  async clear(): Promise<{ pages: number; read_errors: number }> {
+    return { pages: await this.#mismatches.clear(), read_errors: await this.#readErrors.clear() };
   }
 
   /** Runs about once a second, with the last engine status. */
@@ -41,8 +49,8 @@ export class HazardReporter {
     if (!store.isActive) return;
     for (const directory of this.#directories) void directory.check();
     if (engine)
-      this.mismatches.see(engine).catch((error: unknown) => {
-        log.warn({ error: messageOf(error) }, 'failed to record the RAM mismatch');
+      Promise.all([this.#mismatches.see(engine), this.#readErrors.see(engine)]).catch((error: unknown) => {
+        log.warn({ error: messageOf(error) }, 'failed to record a RAM mismatch or a read error');
       });
     this.#delay.see(engine?.state === 'protected' ? engine.totals?.delays : undefined, monotonic());
     const [before, hazards] = [this.#reported, this.#hazards(engine?.peer.node ?? 'the secondary')];
@@ -77,8 +85,8 @@ export class HazardReporter {
       hazards.push({ reason: `${node} runs the guest, but ${lack.reason}`, cause: { code } });
     }
     hazards.push(...this.#nextBootHazards());
-    const mismatch = this.mismatches.problem(node);
-    if (mismatch) hazards.push(mismatch);
+    for (const found of [this.#mismatches.problem(node), this.#readErrors.problem(node)])
+      if (found) hazards.push(found);
     const { clock_hazard } = this.#parts.store.model;
     if (clock_hazard) hazards.push(clock_hazard);
     if (problem !== undefined)
