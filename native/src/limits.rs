@@ -101,8 +101,8 @@ impl Sizes {
 
 /// How long an answer about the node's memory is reused. It comes from several files, which are too slow to read at each checkpoint.
 pub const MEMORY_ANSWER_LIFETIME: Duration = Duration::from_secs(1);
-/// How long a secondary refuses a primary whose transaction did not fit. The supervisor usually enters solo mode much sooner.
-pub const MEMORY_REFUSAL_TIME: Duration = Duration::from_secs(10);
+/// How long a secondary that needs a resync refuses its primary. The supervisor usually enters solo mode much sooner.
+pub const RESYNC_REFUSAL_TIME: Duration = Duration::from_secs(10);
 /// An ack is slow if it takes this much longer than the transfer of its checkpoint. A faster one takes about as long as a pause,
 /// so a second checkpoint would gain nothing.
 pub const SLOW_ACK: Duration = Duration::from_millis(2);
@@ -233,6 +233,10 @@ pub const COPY_SPAN_BYTES: u64 = 16 << 30;
 pub const COPY_AHEAD: usize = 4;
 /// Stall timeout of a disk replica. On expiry the whole replica is dropped, because guest output waits for its disks.
 pub const COPY_STUCK_AFTER: Duration = Duration::from_secs(5);
+/// The least time between two resyncs for read errors of the secondary, so that a bad disk does not keep the guest unprotected.
+pub const DISK_REPAIR_INTERVAL: Duration = Duration::from_mins(10);
+/// How long the close of a disk replica lets a background read end. A storage daemon can then exit cleanly.
+pub const BACKGROUND_READ_GRACE: Duration = Duration::from_millis(200);
 /// Retry interval for a failed disk write.
 pub const DISK_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which a flush that follows no write still reaches the disks of both hosts, to reveal a dead or hung one.

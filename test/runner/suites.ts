@@ -195,6 +195,7 @@ export const LONG_SUITES: readonly Suite[] = [
       'disk_errors',
       'disk_server',
       'journal',
+      'secondary_faults',
       'sparse_disks',
       'storage_backends',
     ),

@@ -4,6 +4,7 @@
 //! bucket forgets its oldest entry, and the block is then sent as data.
 
 use crate::support::fault::{Fault, is_injected};
+use crate::support::page_set::PageSet;
 use crate::wire::Numbering;
 use crate::wire::references::{BlockHasher, Digest, Offer, Reference, short_digest};
 
@@ -23,6 +24,10 @@ pub struct ReferenceIndex {
     digests: Vec<u64>,
     /// The newest entry comes first. An entry is valid only while `digests` agrees.
     buckets: Vec<[Entry; WAYS]>,
+    /// The pages that the references of the newest checkpoint name, until its ack.
+    named: PageSet,
+    /// Those of the earlier checkpoint while two are in flight.
+    named_earlier: PageSet,
 }
 
 impl ReferenceIndex {
@@ -41,6 +46,8 @@ impl ReferenceIndex {
             numbering,
             digests: vec![0; sources],
             buckets: vec![[[0; 2]; WAYS]; sources.div_ceil(WAYS)],
+            named: PageSet::new(pages),
+            named_earlier: PageSet::new(pages),
         }
     }
 
@@ -54,7 +61,7 @@ impl ReferenceIndex {
         self.numbering
     }
 
-    /// Returns a reference to a block with this `digest`. Prefers the window, whose blocks the secondary need not hash again.
+    /// Returns a reference to a block with this `digest`. Prefers the window, whose buffers the secondary need not copy.
     pub fn find(&self, digest: Digest) -> Option<Reference> {
         // A block of zeros has the digest 0.
         let short = Some(u64::from_le_bytes(short_digest(&digest))).filter(|it| *it != 0)?;
@@ -65,6 +72,34 @@ impl ReferenceIndex {
             .map(|entry| entry[1]);
         let source = (sources.filter(|source| self.digests[*source as usize] == short)).max()?;
         Some(Reference { source, digest })
+    }
+
+    /// Records that the newest checkpoint has a reference to `source`. Does not allocate.
+    pub fn note_named(&mut self, source: u32) {
+        let page = source as usize;
+        if page < self.pages {
+            self.named.insert(page..page + 1);
+        }
+    }
+
+    /// Records that a second checkpoint begins before the ack of the first.
+    pub fn begin_overlap(&mut self) {
+        std::mem::swap(&mut self.named, &mut self.named_earlier);
+    }
+
+    /// Records the ack of the earlier of two checkpoints. The secondary has verified its sources.
+    pub fn acknowledge_earlier(&mut self) {
+        self.named_earlier.clear();
+    }
+
+    /// Records the ack of the newest checkpoint.
+    pub fn acknowledge(&mut self) {
+        self.named.clear();
+    }
+
+    /// The pages that the unacknowledged references name.
+    pub fn unverified_pages(&self) -> [&PageSet; 2] {
+        [&self.named, &self.named_earlier]
     }
 
     /// Records that the frames so far leave `page` with this `digest`.

@@ -22,12 +22,13 @@ mod writeback;
 
 pub use access::protocol;
 pub use access::server::{DiskServer, ServedRole};
-pub use backend::buffer::Buffer;
+pub use backend::buffer::{Buffer, free_unused_buffers};
 pub use backend::closed_digest::record_closed_digest;
 pub use backend::daemon::Image;
 pub use backend::identity::{StorageIdentity, has_unique_identity, identify_storage, identity_of};
 pub use backend::location::Location;
 pub use backend::lock::{LockHolder, OtherHolders};
+pub use backend::read_errors::ReadFailures;
 pub use backend::store::Store;
 pub use backend::store_error::StoreError;
 pub use backend::throttle::Throttle;

@@ -94,6 +94,9 @@ pub enum LinkError {
         /// The size that the buffer had reached.
         mib: usize,
     },
+    /// The secondary has closed the link to get a resync.
+    #[error("this node needs a resync to rewrite an unreadable range of a disk")]
+    UnreadableDisk,
     /// Reading a local disk for resync failed.
     #[error("failed to read a local disk for resync")]
     Copy(#[source] io::Error),

@@ -274,8 +274,8 @@ impl<P: Ports> Engine<P> {
         }
     }
 
-    /// Logs and counts `pages` wrong pages of the replica.
-    fn report_mismatch(&self, first_page: u64, pages: usize) {
+    /// Logs and counts `pages` wrong pages of the replica. Damage in the window or in the device state has no `first_page`.
+    fn report_mismatch(&self, first_page: Option<u64>, pages: usize) {
         let mut tracker = None;
         self.shared_status.update(|status| {
             status.ram_mismatches += pages as u64;

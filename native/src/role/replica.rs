@@ -62,7 +62,7 @@ pub struct Replica {
     pub clocks: HostClocks,
     /// State of CPUs and devices at the end of that epoch.
     pub device_state: Vec<u8>,
-    /// Hash of `device_state`. It is computed after the ack, off the critical path.
+    /// Hash of `device_state` when it was received.
     pub device_state_hash: Option<u64>,
     /// Acknowledged output whose release the primary has not confirmed. It lacks bulk TCP data (`output_buffer/bulk.rs`).
     pub unreleased: PacketLog,
@@ -172,8 +172,15 @@ impl Replica {
                 ram.copy_out(offset_of(page), &mut contents);
                 page_hash(&contents) == hash
             }
-            Committed::DeviceState { hash } => self.device_state_hash == Some(hash),
+            Committed::DeviceState { hash } => {
+                self.device_state_hash == Some(hash) && !self.is_device_state_damaged()
+            }
         }
+    }
+
+    /// Whether the device state has changed since it was received. Deltas keep most of it in place for as long as the link lasts.
+    pub fn is_device_state_damaged(&self) -> bool {
+        self.is_complete() && self.device_state_hash != Some(device_state_hash(&self.device_state))
     }
 
     /// Applies a complete transaction and advances to its epoch. Calls `meanwhile` periodically.
@@ -279,6 +286,23 @@ mod tests {
         assert!(replica.held().is_some());
         replica.discard();
         assert_eq!(replica.held(), None);
+    }
+
+    #[test]
+    fn a_flipped_bit_in_the_device_state_is_found() {
+        let mut replica = Replica::default();
+        assert!(!replica.is_device_state_damaged());
+        let captured = CapturedAt {
+            at: std::time::Instant::now(),
+            lag: Duration::ZERO,
+        };
+        replica.keep(vec![7; 100], captured);
+        assert!(!replica.is_device_state_damaged());
+        let hash = device_state_hash(&replica.device_state);
+        assert!(replica.holds(&NoRam, Committed::DeviceState { hash }));
+        replica.device_state[50] ^= 1;
+        assert!(replica.is_device_state_damaged());
+        assert!(!replica.holds(&NoRam, Committed::DeviceState { hash }));
     }
 
     #[test]

@@ -13,7 +13,8 @@
 //!
 //! A digest is POLYVAL (RFC 8452) under a random key of the connection. The difference of two digests is a polynomial of degree 256
 //! in that key. Two different blocks therefore collide for at most one key in 2^120, even if a client chose them. The secondary
-//! compares the whole digest before its ack, so an error in the primary's index cannot corrupt the replica.
+//! hashes each block when a reference uses it, and compares the whole digest before its ack. Neither an error in the primary's index
+//! nor a damaged source can therefore spread.
 
 use polyval::Polyval;
 use polyval::universal_hash::UniversalHash;
@@ -38,7 +39,7 @@ pub(super) const PAGE_REFERENCE_BYTES: usize = 8 + REFERENCE_BYTES;
 /// A reference that the secondary cannot resolve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum ReferenceError {
-    /// The payload is malformed, or the connection has no key.
+    /// The payload is malformed, it names an empty place of the window, or the connection has no key.
     #[error("a reference is malformed or unexpected")]
     Invalid,
     /// A page has other contents than the primary expects.

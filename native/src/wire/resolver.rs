@@ -9,7 +9,7 @@ use super::cursor::Cursor;
 use super::frame::FrameKind;
 use super::limits::PAGE_BYTES;
 use super::pages::{Content, PageRuns};
-use super::references::{Block, REFERENCE_BYTES, Reference, ReferenceError};
+use super::references::{Block, Reference, ReferenceError};
 use super::window::Window;
 use crate::disk::Buffer;
 use crate::support::fault::{Fault, is_injected};
@@ -49,17 +49,25 @@ impl Resolver<'_> {
         reference: Reference,
         into: &mut Block,
     ) -> Result<(), ReferenceError> {
-        let (Reference { source, digest }, window) = (reference, self.sources.window);
+        let source = reference.source;
         if let Some(place) = self.place_in_window(source) {
-            *into = *(window.block(place, &digest)).ok_or(ReferenceError::Window(place))?;
+            *into = *(self.sources.window.block(place)).ok_or(ReferenceError::Invalid)?;
+        } else if let Some(at) = self.staged_place(source.into()) {
+            into.copy_from_slice(&self.staged[at..][..PAGE_BYTES]);
+        } else {
+            (self.sources.read_ram)(source as usize * PAGE_BYTES, into);
+        }
+        self.verify(reference, into)
+    }
+
+    fn verify(&self, reference: Reference, block: &Block) -> Result<(), ReferenceError> {
+        let Reference { source, digest } = reference;
+        let hasher = self.sources.window.hasher();
+        if hasher.digest(block) == digest || is_injected(Fault::TrustReferences) {
             return Ok(());
         }
-        match self.staged_place(source.into()) {
-            Some(at) => into.copy_from_slice(&self.staged[at..][..PAGE_BYTES]),
-            None => (self.sources.read_ram)(source as usize * PAGE_BYTES, into),
-        }
-        let matches = window.hasher().digest(into) == digest || is_injected(Fault::TrustReferences);
-        matches.then_some(()).ok_or(ReferenceError::Page(source))
+        let place = self.place_in_window(source);
+        Err(place.map_or(ReferenceError::Page(source), ReferenceError::Window))
     }
 
     /// Reads the references and the data of a disk write of `blocks` blocks.
@@ -70,12 +78,13 @@ impl Resolver<'_> {
     ) -> Result<Bytes, ReferenceError> {
         // A write that has arrived early keeps its buffer.
         let mut ahead = *cursor;
-        let places = (0..blocks).map(|_| {
-            let reference = Reference::decode(&mut ahead)?;
-            Some((self.place_in_window(reference.source)?, reference.digest))
-        });
+        let places =
+            (0..blocks).map(|_| self.place_in_window(Reference::decode(&mut ahead)?.source));
         if let Some(buffer) = self.sources.window.whole_buffer(places) {
-            cursor.take(blocks * REFERENCE_BYTES);
+            for block in buffer.as_chunks().0 {
+                let reference = Reference::decode(cursor).ok_or(ReferenceError::Invalid)?;
+                self.verify(reference, block)?;
+            }
             return Ok(buffer);
         }
         let mut buffer = Buffer::for_write(blocks * PAGE_BYTES);
@@ -110,5 +119,45 @@ impl Resolver<'_> {
         }
         self.pages.payloads = self.payloads.len();
         self.pages.places.get(&page).copied()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::references::Offer;
+
+    /// Resolves a write of the first `blocks` of a window of two blocks. With `is_damaged`, the first has changed since its digest.
+    fn resolve(blocks: u32, is_damaged: bool) -> Result<Bytes, ReferenceError> {
+        let mut window = Window::new(&Offer {
+            key: [0x5a; 16],
+            window_blocks: 2,
+        });
+        let digest = window.hasher().digest(&[7; PAGE_BYTES]);
+        let mut payload = [&digest[..], &[7; PAGE_BYTES]].concat().repeat(2);
+        payload[100] ^= u8::from(is_damaged);
+        window.receive(&payload)?;
+        let mut references = Vec::new();
+        (0..blocks).for_each(|source| Reference { source, digest }.encode(&mut references));
+        let mut resolver = Resolver {
+            sources: Sources {
+                window: &window,
+                read_ram: &|_, _| unreachable!("the guest has no pages"),
+            },
+            guest_pages: 0,
+            staged: &[],
+            payloads: &[],
+            pages: &mut StagedPages::default(),
+        };
+        resolver.write(&mut Cursor::new(&references), blocks as usize)
+    }
+
+    #[test]
+    fn a_block_of_the_window_is_verified_whether_it_is_copied_or_shared() {
+        for blocks in [1, 2] {
+            let data = vec![7; blocks as usize * PAGE_BYTES];
+            assert_eq!(resolve(blocks, false), Ok(data.into()));
+            assert_eq!(resolve(blocks, true), Err(ReferenceError::Window(0)));
+        }
     }
 }

@@ -5,7 +5,7 @@
 //! ScrubDigests  xxh3-64 of each of those pages
 //! ```
 //!
-//! An empty `ScrubDigests` answers no request. It says that the secondary has found a wrong page under a delta.
+//! An empty `ScrubDigests` answers no request. It says that the secondary has found a wrong page under a delta or a reference.
 
 use std::ops::Range;
 

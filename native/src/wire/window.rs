@@ -57,7 +57,6 @@ impl Numbering {
 /// One block, in the buffer of its frame or read.
 #[derive(Debug, Clone)]
 struct Kept {
-    digest: Digest,
     buffer: Bytes,
     index: usize,
 }
@@ -106,20 +105,16 @@ impl Window {
     }
 
     /// Stores the blocks of `buffer` from the reserved number `first` on, unless later blocks have replaced them.
-    pub fn fill(&mut self, first: u64, buffer: &Bytes, digests: &[Digest]) {
-        for (index, (number, &digest)) in (first..).zip(digests).enumerate() {
+    pub fn fill(&mut self, first: u64, buffer: &Bytes) {
+        for (number, index) in (first..).zip(0..buffer.len() / PAGE_BYTES) {
             if let Some(place) = self.numbering.place(number) {
                 let buffer = buffer.clone();
-                self.places[place] = Some(Kept {
-                    digest,
-                    buffer,
-                    index,
-                });
+                self.places[place] = Some(Kept { buffer, index });
             }
         }
     }
 
-    /// Stores the payload of `Blocks`.
+    /// Stores the payload of `Blocks`. Its digests are not needed, because each reference has one.
     ///
     /// # Errors
     /// If it is malformed, or exceeds the window.
@@ -129,37 +124,31 @@ impl Window {
         };
         let first = self.reserve(entries.len())?;
         let mut buffer = Buffer::for_write(entries.len() * PAGE_BYTES);
-        let mut digests = vec![Digest::default(); entries.len()];
-        for ((entry, block), digest) in
-            (entries.iter().zip(buffer.chunks_mut(PAGE_BYTES))).zip(&mut digests)
-        {
-            digest.copy_from_slice(&entry[..size_of::<Digest>()]);
+        for (entry, block) in entries.iter().zip(buffer.chunks_mut(PAGE_BYTES)) {
             block.copy_from_slice(&entry[size_of::<Digest>()..]);
         }
-        self.fill(first, &Bytes::from_owner(buffer), &digests);
+        self.fill(first, &Bytes::from_owner(buffer));
         Ok(())
     }
 
-    fn kept(&self, place: usize, digest: &Digest) -> Option<&Kept> {
-        let kept = self.places.get(place)?.as_ref();
-        kept.filter(|kept| kept.digest == *digest || is_injected(Fault::TrustReferences))
+    fn kept(&self, place: usize) -> Option<&Kept> {
+        self.places.get(place)?.as_ref()
     }
 
-    /// The block at `place`, if it has this `digest`.
-    pub(super) fn block(&self, place: usize, digest: &Digest) -> Option<&Block> {
-        let kept = self.kept(place, digest)?;
+    /// The block at `place`. The caller must verify it, because it may have waited in faulty RAM for days.
+    pub(super) fn block(&self, place: usize) -> Option<&Block> {
+        let kept = self.kept(place)?;
         kept.buffer.as_chunks().0.get(kept.index)
     }
 
-    /// Returns a buffer without a copy, if it consists of exactly these places with these digests.
+    /// Returns a buffer without a copy, if it consists of exactly these places. The caller must verify its blocks.
     pub(super) fn whole_buffer(
         &self,
-        blocks: impl Iterator<Item = Option<(usize, Digest)>>,
+        places: impl Iterator<Item = Option<usize>>,
     ) -> Option<Bytes> {
         let (mut found, mut count) = (None, 0);
-        for block in blocks {
-            let (place, digest) = block?;
-            let kept = self.kept(place, &digest)?;
+        for place in places {
+            let kept = self.kept(place?)?;
             let buffer: &Bytes = found.get_or_insert(&kept.buffer);
             if kept.index != count || kept.buffer.as_ptr() != buffer.as_ptr() {
                 return None;

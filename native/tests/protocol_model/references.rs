@@ -11,6 +11,7 @@ use crate::search::{assert_violated, search};
 
 const EXACT: &str = "I4, I6: an acknowledged checkpoint has the guest's page and write";
 const NO_MISMATCH: &str = "a reference fails only after a corruption of the secondary's RAM";
+const REPAIRED: &str = "the next checkpoint replaces a page that a reference has proved wrong";
 const FROM_DISK: &str = "a page comes from the secondary's disk";
 const FROM_PAGE: &str = "a write comes from a page of the same checkpoint";
 
@@ -20,7 +21,7 @@ const FRAMES: u8 = 4;
 /// A safeguard that a test can remove.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Guard {
-    /// `Resolver::copy` compares the digest.
+    /// `Resolver::verify` hashes the source.
     Verify,
     /// `PageEncoder::prepare` removes the checkpoint's pages from the index.
     ForgetChangedPage,
@@ -30,6 +31,8 @@ enum Guard {
     DropLateRead,
     /// `Capture::end_references` drops the index with the link.
     ForgetWithLink,
+    /// `Capture::end_references` makes the sources of unacknowledged references pending.
+    ResendSources,
 }
 
 type Block = u8;
@@ -73,6 +76,10 @@ struct State {
     is_corrupted: bool,
     has_failed_reference: bool,
     is_wrong: bool,
+    is_page_pending: bool,
+    /// A reference has proved the page wrong, and no checkpoint has replaced it.
+    is_page_proved_wrong: bool,
+    has_kept_wrong_page: bool,
     /// The sources of the last acknowledged page and write.
     acked: Option<(Source, Source)>,
     is_window_from_disk: bool,
@@ -87,6 +94,7 @@ enum Action {
     EndRead(usize, Block),
     TakeAnswer,
     CorruptPage(Block),
+    CorruptWindow(Block),
     LoseLink,
 }
 
@@ -177,21 +185,27 @@ impl References {
         if is_exact || !self.has(Guard::Verify) {
             (*secondary, state.acked) = (staged, page.map(|page| (page.1, write.1)));
             state.is_wrong |= !is_exact;
+            state.is_page_proved_wrong &= page.is_none();
+            state.has_kept_wrong_page |= state.is_page_proved_wrong;
         } else {
             state.has_failed_reference = true;
+            state.is_page_proved_wrong |= write.1 == Source::Page;
+            state.link.push_front(frame);
             self.lose_link(state);
         }
     }
 
     fn lose_link(&self, state: &mut State) {
-        let page = state
-            .index
-            .page
-            .filter(|_| !self.has(Guard::ForgetWithLink));
-        state.index = Sources {
-            page,
-            ..Sources::default()
-        };
+        // The pages of a lost checkpoint are pending in any case (I5).
+        state.is_page_pending |= state.link.iter().any(|frame| match frame {
+            Frame::Checkpoint { page, write } => {
+                page.is_some() || (write.1 == Source::Page && self.has(Guard::ResendSources))
+            }
+            _ => false,
+        });
+        if self.has(Guard::ForgetWithLink) {
+            state.index = Sources::default();
+        }
         state.secondary = Sources {
             page: state.secondary.page,
             ..Sources::default()
@@ -211,7 +225,7 @@ impl Model for References {
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
         actions.extend([Action::Deliver, Action::TakeAnswer, Action::LoseLink]);
         for block in BLOCKS {
-            actions.push(Action::CorruptPage(block));
+            actions.extend([Action::CorruptPage(block), Action::CorruptWindow(block)]);
             actions.extend((0..state.reading.len()).map(|read| Action::EndRead(read, block)));
             if state.frames < FRAMES {
                 actions.extend([Action::SendEarly(block), Action::RequestRead]);
@@ -240,8 +254,14 @@ impl Model for References {
             Action::CorruptPage(block) => {
                 (state.secondary.page, state.is_corrupted) = (Some(block), true);
             }
+            Action::CorruptWindow(block) => {
+                *state.secondary.window.as_mut()? = block;
+                state.is_corrupted = true;
+            }
             Action::LoseLink => self.lose_link(&mut state),
+            Action::Checkpoint { page: None, .. } if state.is_page_pending => return None,
             sending => {
+                state.is_page_pending &= !matches!(sending, Action::Checkpoint { .. });
                 state
                     .link
                     .push_back(self.encode(&mut state.index, sending)?);
@@ -257,6 +277,7 @@ impl Model for References {
             Property::always(NO_MISMATCH, |_, state: &State| {
                 state.is_corrupted || !state.has_failed_reference
             }),
+            Property::always(REPAIRED, |_, state: &State| !state.has_kept_wrong_page),
             Property::sometimes(FROM_DISK, |_, state: &State| {
                 state.is_window_from_disk && matches!(state.acked, Some((Source::Window, _)))
             }),
@@ -280,6 +301,7 @@ fn every_guard_of_references_is_needed() {
         (Guard::ForgetReplacedBlock, NO_MISMATCH),
         (Guard::DropLateRead, NO_MISMATCH),
         (Guard::ForgetWithLink, NO_MISMATCH),
+        (Guard::ResendSources, REPAIRED),
     ] {
         let missing = Some(guard);
         assert_violated(guard, References { missing }, property);

@@ -60,6 +60,7 @@ mod resync;
 mod role_reversal;
 mod same_machine;
 mod scrub;
+mod secondary_faults;
 mod sparse_disks;
 mod storage_backends;
 mod stress;

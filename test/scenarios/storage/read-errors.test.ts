@@ -4,12 +4,14 @@ import { ask } from '../../lab/kemari/guest-shell.js';
 import { COUNTER_PORT } from '../../lab/traffic/traffic.js';
 import { WriteVerifier, VERIFIER_DISK_SIZE } from '../../lab/traffic/write-verifier.js';
 import { ProtectedGuest } from '../protected-guest.js';
-import { useProtectedGuest } from '../hooks.js';
+import { startTraffic, useProtectedGuest } from '../hooks.js';
+import { installRemoteShell, verifyFrom } from '../operations/remote-shell.js';
 
 const PORT = 10_809;
 const IMAGE = '/var/lib/vm1.img';
 /** Reads fail while this file exists. */
 const READS_FAIL = '/run/reads-fail';
+const POLL = { timeout: 60_000, interval: 500 };
 
 let guest: ProtectedGuest;
 const run = (node: string, line: string) => guest.lab.node(node).run(['bash', '-c', line]);
@@ -41,6 +43,29 @@ test('the guest repeats a failed read on the other copy', async () => {
   const { written, counted } = await countWithErrors(primary);
   expect(counted).toBe(written);
   expect(await guest.protected()).toBe(guest.other(primary));
+});
+
+test('a read error of the secondary causes a resync and a hazard, and the guest keeps its connection', async () => {
+  const primary = await guest.primary();
+  const secondary = guest.other(primary);
+  const status = () => guest.lab.exec(primary, ['kemari', 'status', '--check']);
+  await installRemoteShell(guest);
+  const traffic = await startTraffic(guest);
+  const { generation } = await guest.engine(primary);
+  await run(secondary, `touch ${READS_FAIL}`);
+  expect((await verifyFrom(guest, primary)).exit_code).toBe(1);
+  await run(secondary, `rm ${READS_FAIL}`);
+
+  await expect.poll(() => guest.engine(primary), POLL).toMatchObject({ generation: generation + 1 });
+  expect(await guest.protected()).toBe(primary);
+  await expect.poll(async () => (await status()).stdout, POLL).toContain(`failed or stalled on ${secondary}`);
+  expect((await status()).exit_code).toBe(1);
+  expect(await run(secondary, 'kemari metrics')).toMatch(/^kemari_replica_read_errors_total\S* [1-9]/m);
+
+  expect((await verifyFrom(guest, primary)).exit_code).toBe(0);
+  expect(await run(secondary, `kemari verify ${guest.resource} --clear`)).toContain('read error');
+  await expect.poll(async () => (await status()).exit_code, POLL).toBe(0);
+  await traffic.answered(50);
 });
 
 test('in maintenance mode, the guest receives the error and keeps running', async () => {

@@ -2,7 +2,6 @@
 
 use crate::checkpoint::block_digests::{BlockDigests, PageDigests};
 use crate::checkpoint::{DeltaCache, ReferenceIndex};
-use crate::limits::PAGE_BYTES;
 use crate::wire::references::Digest;
 use crate::wire::{Added, Codec, Known, PageBatch};
 
@@ -22,17 +21,14 @@ pub(super) struct Input<'a> {
 }
 
 /// What the encoding of one page has shown.
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "each flag feeds its own estimate"
-)]
 #[derive(Debug)]
 pub(super) struct Outcome {
     pub(super) page: usize,
     pub(super) digests: Option<PageDigests>,
     /// Set if later references can name the page.
     pub(super) source_digest: Option<Digest>,
-    pub(super) is_reference: bool,
+    /// The source, if the page was sent as a reference.
+    pub(super) named_source: Option<u32>,
     pub(super) is_cached: bool,
     /// Its digests have made it smaller.
     pub(super) has_gained: bool,
@@ -64,9 +60,11 @@ impl Lane {
                 _ => Known::Nothing,
             };
             let mut source_digest = None;
+            let mut found = None;
             let refer = || {
                 let index = input.references?;
-                index.find(*source_digest.insert(index.hasher().digest(contents)))
+                found = index.find(*source_digest.insert(index.hasher().digest(contents)));
+                found
             };
             let Added { bytes, is_new } =
                 self.batch.add(page as u64, offset, contents, known, refer);
@@ -74,7 +72,7 @@ impl Lane {
                 page,
                 digests: digests.filter(|_| input.creates_digests || !is_new),
                 source_digest,
-                is_reference: is_new && bytes < PAGE_BYTES,
+                named_source: found.map(|it| it.source),
                 has_wasted: matches!(known, Known::Blocks { .. }) && is_new,
                 is_cached: base.is_some(),
                 has_gained: base.is_none() && !is_new && bytes > 0,

@@ -188,7 +188,10 @@ impl PageEncoder {
             };
             for outcome in filled.iter().flat_map(|lane| &lane.outcomes) {
                 new.total_cost += outcome.cost;
-                new.references += usize::from(outcome.is_reference);
+                new.references += usize::from(outcome.named_source.is_some());
+                if let Some((index, source)) = self.references.as_mut().zip(outcome.named_source) {
+                    index.note_named(source);
+                }
                 if let Some((index, digest)) = self.references.as_mut().zip(outcome.source_digest) {
                     index.set_page(outcome.page, &digest);
                 }

@@ -401,6 +401,9 @@ pub struct Status {
     /// Wrong pages of a replica that this engine has found since its start.
     #[serde(default)]
     pub ram_mismatches: u64,
+    /// Reads of a disk replica that have failed or stalled since the engine's start, while it was a secondary.
+    #[serde(default)]
+    pub replica_read_errors: u64,
     /// The nodes that get no replica because of `avoid-peer`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub avoided_peers: Vec<String>,
@@ -524,6 +527,7 @@ impl Status {
             totals: Totals::default(),
             scrub: None,
             ram_mismatches: 0,
+            replica_read_errors: 0,
             avoided_peers: Vec::new(),
             drives: Vec::new(),
             ports: Vec::new(),

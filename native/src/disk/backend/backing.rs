@@ -61,6 +61,9 @@ pub trait Backing: Debug + Send + Sync {
         false
     }
 
+    /// Ensures that the backend writes nothing more, without waiting for the reads in flight. No write may be in flight.
+    fn abandon(&self) {}
+
     /// Flushes all completed writes to stable storage.
     ///
     /// # Errors

@@ -149,6 +149,11 @@ impl Blocks {
         self.backing.has_lost_daemon()
     }
 
+    /// See [`Backing::abandon`].
+    pub fn abandon(&self) {
+        self.backing.abandon();
+    }
+
     /// See [`Backing::allocation`].
     pub fn allocation(&self, range: Range<u64>) -> Allocation {
         let (start, known) = (range.start, self.known_data().clone());

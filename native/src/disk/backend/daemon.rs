@@ -1,7 +1,7 @@
 //! Accesses images that need QEMU's block layer through `qemu-storage-daemon`.
 //!
 //! The daemon caches image metadata, which another host would invalidate. It therefore runs only while this host uses the
-//! image, and no I/O is in flight after it exits.
+//! image, and no write is in flight after it exits.
 
 mod resize;
 
@@ -212,6 +212,14 @@ impl Backing for Daemon {
 
     fn has_lost_daemon(&self) -> bool {
         self.process.has_exited()
+    }
+
+    /// A clean exit would wait for the reads, and could write metadata after another daemon has opened the image.
+    fn abandon(&self) {
+        if let Err(error) = self.flush() {
+            tracing::warn!(%error, "failed to flush an image before killing its storage daemon");
+        }
+        self.process.kill();
     }
 
     fn flush(&self) -> io::Result<()> {

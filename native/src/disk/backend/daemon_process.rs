@@ -75,11 +75,17 @@ impl Process {
         };
         let _ = pidfd_send_signal(&self.pidfd, Signal::INT);
         if !self.exits_within(STORAGE_DAEMON_END) {
-            let _ = pidfd_send_signal(&self.pidfd, Signal::KILL);
+            self.kill();
         }
         let output = parent_thread.join().unwrap_or_default();
         let _ = fs::remove_file(&self.pid_file);
         output
+    }
+
+    /// Sends SIGKILL, and does not wait for the exit.
+    pub(super) fn kill(&self) {
+        // This fails only if the daemon has exited.
+        let _ = pidfd_send_signal(&self.pidfd, Signal::KILL);
     }
 
     pub(super) fn has_exited(&self) -> bool {

@@ -14,6 +14,7 @@ pub mod lock;
 mod luks;
 mod pool;
 mod rbd_lock;
+pub mod read_errors;
 pub mod sparse;
 pub mod store;
 pub mod store_error;

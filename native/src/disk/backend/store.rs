@@ -2,6 +2,7 @@
 //!
 //! I/O bypasses the page cache (`O_DIRECT`). On shared storage, cached data would be stale as soon as the other host wrote.
 
+mod background;
 mod journaled;
 mod resize;
 mod stale_lock;
@@ -24,6 +25,7 @@ use super::identity::{StorageIdentity, identify_storage, identity_of};
 use super::location::Location;
 use super::lock::{Lock, OtherHolders};
 use super::rbd_lock::StaleLock;
+use super::read_errors::ReadErrors;
 use super::store_error::StoreError;
 use super::throttle::Throttle;
 use crate::disk::backend::writeback_error::WritebackError;
@@ -51,15 +53,16 @@ pub struct Store {
     is_expendable: bool,
     error_policy: ErrorPolicy,
     throttle: Option<Arc<Throttle>>,
-    /// Each I/O operation holds the read lock.
+    /// Each I/O operation holds the read lock, except for a [background read](background) of a disk replica.
     opened: RwLock<Option<Opened>>,
     activity: Arc<Activity>,
     stale_lock: StaleLock,
+    read_errors: ReadErrors,
 }
 
 #[derive(Debug)]
 struct Opened {
-    blocks: Blocks,
+    blocks: Arc<Blocks>,
     /// The size of the backend when it was opened.
     bytes: u64,
     /// Declared last so that it is released after all I/O has finished.
@@ -93,6 +96,7 @@ impl Store {
             opened: RwLock::default(),
             activity: Arc::default(),
             stale_lock: StaleLock::default(),
+            read_errors: ReadErrors::default(),
         })
     }
 
@@ -261,6 +265,10 @@ impl Store {
                 return Err(StoreError::Inconsistent { store: self.name() });
             }
             revoke_permit(marks.path());
+            // No other host writes to this copy, so its open backend is current.
+            if self.is_read_in_background() {
+                return self.verify_identity();
+            }
         }
         self.open_for_resync(others)
     }
@@ -306,17 +314,22 @@ impl Store {
             marks.enter().map_err(io::Error::other).map_err(failed)?;
         }
         *self.opened.write().unwrap_or_else(PoisonError::into_inner) = Some(Opened {
-            blocks: Blocks::new(backing, self.block_bytes, self.activity.clone()),
+            blocks: Blocks::new(backing, self.block_bytes, self.activity.clone()).into(),
             bytes,
             lock,
         });
         Ok(())
     }
 
-    /// Closes the backend. Waits for in-flight I/O without a timeout, because another host is about to write.
+    /// Closes the backend. Waits for the guest's I/O without a timeout, because another host is about to write.
     pub fn close(&self) {
         let opened = (self.opened.write().unwrap_or_else(PoisonError::into_inner)).take();
-        if let (Some(_), Some(marks)) = (opened, &self.marks) {
+        let Some(Opened { blocks, lock, .. }) = opened else {
+            return;
+        };
+        background::end(blocks);
+        drop(lock);
+        if let Some(marks) = &self.marks {
             marks.exit();
         }
     }
@@ -416,14 +429,6 @@ impl Store {
     /// The I/O error of the backend.
     pub fn read(&self, offset: u64, into: &mut Buffer) -> io::Result<()> {
         self.with(|blocks| blocks.read(offset, into))
-    }
-
-    /// Reads for a backup or a comparison. The read does not count as progress, which could hide a hung write.
-    ///
-    /// # Errors
-    /// See [`Store::read`].
-    pub fn read_in_background(&self, offset: u64, into: &mut Buffer) -> io::Result<()> {
-        self.with(|blocks| blocks.read_uncounted(offset, into))
     }
 
     /// Whether the backend is open, but its storage daemon has exited. Does not wait for an open or a close.

@@ -6,6 +6,8 @@ use std::thread::JoinHandle;
 use std::time::{Duration, SystemTime};
 
 use super::Disks;
+use crate::disk::backend::read_errors::ReadFailures;
+use crate::disk::backend::store::Store;
 use crate::disk::backend::writeback_error::WritebackError;
 use crate::disk::frontend::bulk_log::DiskRead;
 use crate::disk::replication::bitmap::Bitmap;
@@ -97,7 +99,6 @@ impl Disks {
             WritebackError::Io { store, source }
         };
         let replication = &mut *self.replication();
-        replication.readers.as_ref().map_or(Ok(()), Readers::stop)?;
         replication.readers = None;
         // Some received data was dropped.
         if let Some(error) = &replication.failure {
@@ -121,6 +122,7 @@ impl DiskReplicas for Disks {
         // The dirty bitmaps cover any write that failed.
         let _ = self.finish_receiving(COPY_STUCK_AFTER);
         self.replication().failure = None;
+        self.shared.stores.iter().for_each(Store::mark_failed_reads);
         let stores = self.shared.stores.iter().zip(0..);
         let copies = stores.filter_map(|(store, disk)| Some((store, store.marks()?, disk)));
         copies
@@ -249,16 +251,28 @@ impl DiskReplicas for Disks {
             .queue(read, done);
     }
 
+    fn take_read_failures(&self) -> ReadFailures {
+        let mut failures = ReadFailures::default();
+        let readers = &mut self.replication().readers;
+        if (readers.as_mut()).is_some_and(|readers| readers.take_stall(DISK_IO_TIMEOUT)) {
+            let seconds = DISK_IO_TIMEOUT.as_secs();
+            failures.count = 1;
+            failures.message = Some(format!(
+                "a read of a replicated disk has stalled for {seconds} s"
+            ));
+        }
+        for store in &self.shared.stores {
+            store.report_read_errors(&mut failures);
+        }
+        failures
+    }
+
     fn stored(&self) -> Result<Stored, WritebackError> {
         let replication = &mut *self.replication();
         if let Some(source) = replication.failure.take() {
             let store = "a disk replica".to_owned();
             return Err(WritebackError::Io { store, source });
         }
-        replication
-            .readers
-            .as_ref()
-            .map_or(Ok(()), Readers::check)?;
         match &replication.receiving {
             Some(receiving) => receiving.stored(),
             None => Ok(Stored::default()),

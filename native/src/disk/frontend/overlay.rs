@@ -155,7 +155,7 @@ impl Medium for OverlaidDevice<'_> {
         }
         let store = &self.overlay.shared.stores[self.number];
         if !held.covers(range)
-            && let Err(error) = store.read(offset, into)
+            && let Err(error) = store.read_in_background(offset, into)
         {
             let message = format!("failed to read {}: {error}", store.name());
             self.overlay.lock().read_error.get_or_insert(message);

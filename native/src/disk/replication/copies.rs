@@ -19,6 +19,7 @@ use bytes::Bytes;
 use uuid::Uuid;
 
 use super::sync_points::SyncPoints;
+use crate::disk::backend::read_errors::ReadFailures;
 use crate::disk::backend::writeback_error::WritebackError;
 use crate::disk::frontend::bulk_log::DiskRead;
 use crate::disk::writeback::writes::Writes;
@@ -149,9 +150,14 @@ pub trait DiskReplicas {
     /// Secondary: queues the writes of an acknowledged epoch.
     fn queue_epoch(&self, _epoch: u64, _writes: &Arc<Writes>) {}
 
-    /// Secondary: reads from a disk replica. The read does not wait for queued writes, and its failure has no other effect.
+    /// Secondary: reads from a disk replica. The read does not wait for queued writes, and a promotion does not wait for it.
     fn queue_read(&self, _read: DiskRead, done: ReadDone) {
         done(None);
+    }
+
+    /// Secondary: returns the new read errors. [`Self::marks`] includes their ranges.
+    fn take_read_failures(&self) -> ReadFailures {
+        ReadFailures::default()
     }
 
     /// Secondary: returns the progress since the last call.

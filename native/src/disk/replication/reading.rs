@@ -10,19 +10,19 @@ use bytes::Bytes;
 use super::copies::ReadDone;
 use crate::disk::backend::activity::Activity;
 use crate::disk::backend::buffer::Buffer;
-use crate::disk::backend::writeback_error::WritebackError;
 use crate::disk::frontend::bulk_log::DiskRead;
 use crate::disk::shared::Shared;
-use crate::limits::{DISK_IO_TIMEOUT, DISK_WRITERS};
+use crate::limits::DISK_WRITERS;
 use crate::sys::affinity;
 
-/// The reader threads. They end once this is dropped, and start no further read.
+/// The reader threads. They end once this is dropped, and start no further read. Nothing waits for them.
 #[derive(Debug)]
 pub struct Readers {
     queue: mpsc::Sender<(DiskRead, ReadDone)>,
     is_stopped: Arc<AtomicBool>,
     /// Separate from that of the backends, in which a completed read would hide a hung write.
     activity: Arc<Activity>,
+    is_stall_reported: bool,
 }
 
 impl Readers {
@@ -51,29 +51,14 @@ impl Readers {
             queue,
             is_stopped,
             activity,
+            is_stall_reported: false,
         }
     }
 
-    /// # Errors
-    /// If the reads hang. A promotion could not reopen the disk then.
-    pub fn check(&self) -> Result<(), WritebackError> {
-        let waited = self.activity.stalled_for();
-        (waited < DISK_IO_TIMEOUT)
-            .then_some(())
-            .ok_or(WritebackError::Stuck { waited })
-    }
-
-    /// Drops the queued reads, and waits for those in flight.
-    ///
-    /// # Errors
-    /// See [`Self::check`].
-    pub fn stop(&self) -> Result<(), WritebackError> {
-        self.is_stopped.store(true, Ordering::Relaxed);
-        while self.activity.is_busy() {
-            self.check()?;
-            thread::sleep(Duration::from_millis(1));
-        }
-        Ok(())
+    /// Returns true once for each stall that lasts for `timeout`.
+    pub fn take_stall(&mut self, timeout: Duration) -> bool {
+        let is_stalled = self.activity.stalled_for() >= timeout;
+        !std::mem::replace(&mut self.is_stall_reported, is_stalled) && is_stalled
     }
 
     /// See [`crate::disk::DiskReplicas::queue_read`].
@@ -96,6 +81,7 @@ fn read(disks: &Shared, DiskRead { disk, range }: &DiskRead) -> Option<Bytes> {
         return None;
     }
     let mut buffer = Buffer::for_write(usize::try_from(range.end - range.start).ok()?);
+    // The store records an error of the disk.
     store.read_in_background(range.start, &mut buffer).ok()?;
     Some(Bytes::from_owner(buffer))
 }

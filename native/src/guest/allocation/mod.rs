@@ -94,8 +94,10 @@ pub fn has_memory(bytes: usize) -> bool {
     is_available(bytes as u64 + RESERVE_BYTES)
 }
 
+/// The unused disk buffers only save time, so they give way to any other buffer.
 fn is_available(bytes: u64) -> bool {
-    available::read(Path::new("/")).is_none_or(|found| found.bytes >= bytes)
+    let has_room = || available::read(Path::new("/")).is_none_or(|found| found.bytes >= bytes);
+    has_room() || (crate::disk::free_unused_buffers() && has_room())
 }
 
 /// Creates a memory file and allocates all its pages, on the NUMA nodes that `spec` names.

@@ -76,7 +76,7 @@ impl Scrub {
         self.has_found
     }
 
-    /// Records that the secondary has found a wrong page under a delta.
+    /// Records that the secondary has found a wrong page under a delta or a reference.
     pub fn note_wrong_base(&mut self) {
         self.has_found = true;
     }
@@ -163,7 +163,7 @@ impl Scrub {
     /// Reports the confirmed pages, after the pause.
     pub fn report<P: Ports>(&mut self, engine: &Engine<P>) {
         if let Some(&(first, _)) = self.suspects.first() {
-            engine.report_mismatch(first as u64, self.suspects.len());
+            engine.report_mismatch(Some(first as u64), self.suspects.len());
             self.has_found = true;
             self.suspects.clear();
         }

@@ -50,7 +50,11 @@ impl<P: Ports> Secondary<P> {
             &caller.hello,
         );
         let (generation, now) = (caller.hello.generation, engine.now());
-        match admitted.and_then(|admission| self.memory.admit(admission, generation, now)) {
+        let revise = |admission| match self.resync_request {
+            Some(request) => request.admit(admission, generation, now),
+            None => Ok(admission),
+        };
+        match admitted.and_then(revise) {
             Err((code, message)) => {
                 self.refusals.refuse(engine, caller, code, message);
             }
@@ -105,7 +109,7 @@ impl<P: Ports> Secondary<P> {
             Ok(link) => {
                 // The peer still runs the guest, so it holds no replica.
                 self.role_reversal.holder = None;
-                self.memory.forget_shortage();
+                self.resync_request = None;
                 self.disks.close(self.guest.disks());
                 if admission == Admission::Continue {
                     self.assembly

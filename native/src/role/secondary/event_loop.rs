@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::follower::FOLLOWER_LOST;
+use super::resync_request::{ResyncReason, ResyncRequest};
 use super::role_reversal::forward;
 use super::{Engine, Fatal, Next, Ports, Secondary, StepOutcome, Tracking, disks, ingress};
 use crate::disk::{DiskReplicas, ServedRole, Storage};
@@ -35,6 +36,7 @@ impl<P: Ports> Secondary<P> {
             let sent = (self.references).answer_reads(self.replica.generation, &mut self.peer);
             self.settle(engine, sent);
         }
+        self.repair_disks(engine);
         self.advance_follower(engine);
         let (guest, peer) = (&mut self.guest, &mut self.peer);
         let sent = (self.role_reversal).advance(engine, guest, &self.replica, peer);
@@ -115,6 +117,22 @@ impl<P: Ports> Secondary<P> {
         };
         self.settle(engine, sent);
         Ok(())
+    }
+
+    /// Reports read errors of the disk replicas, and requests the resync that repairs them.
+    fn repair_disks(&mut self, engine: &Engine<P>) {
+        // A resync must not interrupt a switchover or a drive change. A follower that is ahead needs the next checkpoint.
+        let may_resync = self.replica.state == ReplicaState::InSync
+            && self.peer.is_connected()
+            && self.role_reversal.tracking == Tracking::Off
+            && !self.drive_changes.is_active()
+            && !self.comparison.is_ahead();
+        if (self.disk_repair).check(engine, self.guest.disks(), may_resync) {
+            let reason = ResyncReason::UnreadableDisk;
+            let request = ResyncRequest::new(reason, self.replica.generation, engine.now());
+            self.resync_request = Some(request);
+            self.close_link(engine, Some(&LinkError::UnreadableDisk));
+        }
     }
 
     fn advance_follower(&mut self, engine: &Engine<P>) {

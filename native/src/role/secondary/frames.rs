@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::resync_request::{ResyncReason, ResyncRequest};
 use super::test_restore::Verdict;
 use super::{Connection, Engine, Ports, Secondary, TestRestoreStage, drive_change};
 use crate::compare::Reason;
@@ -100,7 +101,11 @@ impl<P: Ports> Secondary<P> {
         }
         if header.kind.is_transaction() || header.kind == FrameKind::DiskCopy {
             let batch_bytes = self.disks.batch_bytes();
-            (self.memory).check(engine, &mut self.assembly, batch_bytes, *generation)?;
+            if let Err(error) = self.memory.check(engine, &mut self.assembly, batch_bytes) {
+                let request = ResyncRequest::new(ResyncReason::Memory, *generation, engine.now());
+                self.resync_request = Some(request);
+                return Err(error);
+            }
         }
         match header.kind {
             kind if kind.is_transaction() => {
@@ -113,7 +118,8 @@ impl<P: Ports> Secondary<P> {
                 let sources = (self.references.window()).map(|window| Sources { window, read_ram });
                 let step = self.assembly.feed_with(&header, frame.payload, sources);
                 if let Err(Violation::Reference(error)) = step {
-                    (self.references).note_failure(error, header.generation, &mut self.peer)?;
+                    let peer = &mut self.peer;
+                    (self.references).note_failure(engine, error, header.generation, peer)?;
                 }
                 if step? == Step::Complete {
                     let settled = self.settle_drive_change(engine);
@@ -339,12 +345,14 @@ impl<P: Ports> Secondary<P> {
         has_scrub: bool,
     ) -> Result<(), LinkError> {
         self.assembly.reject();
-        if let Committed::Page { page, .. } = base {
-            engine.report_mismatch(page, 1);
-            if has_scrub {
-                let (kind, generation) = (ControlKind::ScrubDigests, self.replica.generation);
-                return (self.peer).send(|encoder| encoder.control(kind, generation, 0, &[]));
-            }
+        let page = match base {
+            Committed::Page { page, .. } => Some(page),
+            Committed::DeviceState { .. } => None,
+        };
+        engine.report_mismatch(page, 1);
+        if page.is_some() && has_scrub {
+            let (kind, generation) = (ControlKind::ScrubDigests, self.replica.generation);
+            return (self.peer).send(|encoder| encoder.control(kind, generation, 0, &[]));
         }
         self.discard_replica();
         Ok(())

@@ -15,6 +15,7 @@
 mod checks;
 mod commands;
 mod connection;
+mod disk_repair;
 mod disks;
 mod drive_change;
 mod event_loop;
@@ -26,17 +27,20 @@ mod peer;
 mod promotion;
 mod receive_memory;
 mod references;
+mod resync_request;
 mod role_reversal;
 mod test_restore;
 
 use std::time::Instant;
 
+use self::disk_repair::DiskRepair;
 use self::disks::DiskState;
 use self::drive_change::DriveChanges;
 use self::follower::Comparison;
 use self::peer::{Connection, Peer};
 use self::receive_memory::ReceiveMemory;
 use self::references::References;
+use self::resync_request::ResyncRequest;
 use self::role_reversal::{RoleReversal, Tracking};
 use self::test_restore::TestRestoreStage;
 use super::buffers::PrimaryBuffers;
@@ -62,6 +66,7 @@ pub struct Secondary<P: Ports> {
     fingerprint: Fingerprint,
     assembly: Assembler,
     memory: ReceiveMemory,
+    resync_request: Option<ResyncRequest>,
     replica: Replica,
     hasher: RamHasher,
     peer: Peer<P>,
@@ -73,6 +78,7 @@ pub struct Secondary<P: Ports> {
     health_checks: Vec<ReplyHandle>,
     comparison: Comparison<P>,
     disks: DiskState,
+    disk_repair: DiskRepair,
     references: References,
     drive_changes: DriveChanges,
     role_reversal: RoleReversal,
@@ -155,6 +161,7 @@ impl<P: Ports> Secondary<P> {
         let secondary = Self {
             assembly,
             memory: ReceiveMemory::new(engine.sizes.growth_step_bytes),
+            resync_request: None,
             primary_buffers,
             guest,
             fingerprint,
@@ -172,6 +179,7 @@ impl<P: Ports> Secondary<P> {
             health_checks: Vec::new(),
             comparison: Comparison { following: None },
             disks: DiskState::default(),
+            disk_repair: DiskRepair::default(),
             references: References::default(),
             drive_changes: DriveChanges::default(),
             role_reversal: RoleReversal::default(),

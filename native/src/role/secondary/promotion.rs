@@ -37,6 +37,10 @@ impl<P: Ports> Secondary<P> {
         if refusal.is_some() {
             return refusal;
         }
+        let loads_state = !self.comparison.is_ahead() && !self.replica.ended;
+        if loads_state && self.replica.is_device_state_damaged() {
+            return Some((ErrorCode::ReplicaIncomplete, self.discard_damaged(engine)));
+        }
         // The old primary may be resizing a shared image.
         if self.disks.uses_journal() && self.drive_changes.is_active() {
             let message = "no failover journal is possible, because a drive change was in progress";
@@ -51,6 +55,16 @@ impl<P: Ports> Secondary<P> {
         let (disks, replica, peer) = (self.guest.disks(), &mut self.replica, &mut self.peer);
         (self.comparison.prepare_promotion())
             .or_else(|| self.disks.take_over(engine, disks, replica, peer))
+    }
+
+    /// Discards a replica whose device state has changed in this node's RAM. It could corrupt the guest. Returns the reason.
+    fn discard_damaged(&mut self, engine: &Engine<P>) -> String {
+        engine.report_mismatch(None, 1);
+        self.close_link(engine, None);
+        self.discard_replica();
+        self.publish_status(engine);
+        let node = &engine.spec.node;
+        format!("the replica's device state was damaged in memory: test the RAM of {node}")
     }
 
     pub(super) fn promote_hot(

@@ -92,19 +92,26 @@ impl References {
         })
     }
 
-    /// Records a reference that could not be resolved. After a wrong page, the primary must not trust the replica's other pages.
+    /// Records a reference that could not be resolved. The link then ends, which drops the window and makes the primary resend
+    /// the page. After a wrong page, the primary must not trust the replica's other pages.
     pub fn note_failure<P: Ports>(
         &mut self,
+        engine: &Engine<P>,
         error: ReferenceError,
         generation: u64,
         peer: &mut Peer<P>,
     ) -> Result<(), LinkError> {
         self.mismatches += 1;
         match error {
-            ReferenceError::Page(_) => {
+            ReferenceError::Page(page) => {
+                engine.report_mismatch(Some(page.into()), 1);
                 peer.send(|encoder| encoder.control(ControlKind::ScrubDigests, generation, 0, &[]))
             }
-            ReferenceError::Window(_) | ReferenceError::Invalid => Ok(()),
+            ReferenceError::Window(_) => {
+                engine.report_mismatch(None, 1);
+                Ok(())
+            }
+            ReferenceError::Invalid => Ok(()),
         }
     }
 
@@ -165,7 +172,7 @@ impl References {
         {
             offered.room_blocks += blocks;
             let (data, digests) = found.unwrap_or_default();
-            offered.window.fill(first, &data, &digests);
+            offered.window.fill(first, &data);
             let payload: Vec<_> = digests.iter().flat_map(short_digest).collect();
             peer.send(|encoder| {
                 encoder.control(ControlKind::ReadDigests, generation, first, &payload);

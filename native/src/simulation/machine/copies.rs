@@ -11,8 +11,8 @@ use uuid::Uuid;
 
 use super::disks::{BLOCK_BYTES, BLOCKS, DISK_BYTES, DISKS, SimulatedDisks, put};
 use crate::disk::{
-    DiskRead, DiskReplicas, Extents, Identity, PointExchange, ReadDone, ReplicaBitmap, Rest,
-    Storage, Stored, SyncPoints, WritebackError, Writes,
+    DiskRead, DiskReplicas, Extents, Identity, PointExchange, ReadDone, ReadFailures,
+    ReplicaBitmap, Rest, Storage, Stored, SyncPoints, WritebackError, Writes,
 };
 use crate::simulation::invariant::Invariant;
 use crate::support::fault::{Fault, is_injected};
@@ -88,6 +88,9 @@ pub(super) struct Copying {
     sending: Option<Sending>,
     queue: VecDeque<Item>,
     reads: Vec<(DiskRead, ReadDone)>,
+    /// The blocks whose read has failed, until a resync begins.
+    unreadable: Marks,
+    unreported_reads: u64,
     /// The number of epochs that have been queued.
     pub(super) epochs: u64,
 }
@@ -174,7 +177,14 @@ impl SimulatedDisks {
             let mut data =
                 self.copy().bytes.as_chunks::<BLOCK_BYTES>().0[blocks(&read.range)].concat();
             data[77] ^= u8::from(self.world.one_in(16));
-            done((!self.world.one_in(16)).then(|| data.into()));
+            let has_failed = self.world.one_in(16);
+            // The other failures are those of a closed backend.
+            if has_failed && !self.world.fault_free.get() && self.world.one_in(2) {
+                let copying = &mut *self.copying.borrow_mut();
+                copying.unreadable[blocks(&read.range)].fill(true);
+                copying.unreported_reads += 1;
+            }
+            done((!has_failed).then(|| data.into()));
         }
     }
 
@@ -252,7 +262,11 @@ impl DiskReplicas for SimulatedDisks {
         let is_stale = self.with_changes(|record, _| record.tracks(DISK));
         assert!(!is_stale, "an initial sync must drop the change record");
         self.store_all();
-        let copy = self.copy();
+        let mut copy = self.copy();
+        let unreadable = std::mem::take(&mut self.copying.borrow_mut().unreadable);
+        for (mark, is_unreadable) in copy.marks.iter_mut().zip(unreadable) {
+            *mark |= is_unreadable;
+        }
         vec![ReplicaBitmap {
             copy: Identity {
                 disk: 1,
@@ -398,6 +412,16 @@ impl DiskReplicas for SimulatedDisks {
 
     fn queue_read(&self, read: DiskRead, done: ReadDone) {
         self.copying.borrow_mut().reads.push((read, done));
+    }
+
+    fn take_read_failures(&self) -> ReadFailures {
+        let copying = &mut *self.copying.borrow_mut();
+        let count = std::mem::take(&mut copying.unreported_reads);
+        ReadFailures {
+            count,
+            message: (count > 0).then(|| "failed to read the replicated disk".to_owned()),
+            needs_resync: copying.unreadable.contains(&true),
+        }
     }
 
     fn stored(&self) -> Result<Stored, WritebackError> {

@@ -7,6 +7,7 @@ use crate::disk::backend::backing::Backing;
 use crate::disk::backend::blocks::Blocks;
 use crate::disk::backend::lock::OtherHolders;
 use crate::disk::backend::rbd_lock::StaleLock;
+use crate::disk::backend::read_errors::ReadErrors;
 use crate::disk::backend::store_error::StoreError;
 
 impl Store {
@@ -30,6 +31,7 @@ impl Store {
             opened: RwLock::default(),
             activity: Arc::clone(&self.activity),
             stale_lock: StaleLock::default(),
+            read_errors: ReadErrors::default(),
             ..*self
         };
         twin.open(others).map(|()| twin)
@@ -38,7 +40,7 @@ impl Store {
     /// Opens the store on `backing` instead of its backend.
     pub fn open_on(&self, backing: Box<dyn Backing>) {
         *self.opened.write().unwrap_or_else(PoisonError::into_inner) = Some(Opened {
-            blocks: Blocks::new(backing, self.block_bytes, self.activity.clone()),
+            blocks: Blocks::new(backing, self.block_bytes, self.activity.clone()).into(),
             bytes: self.bytes(),
             lock: None,
         });

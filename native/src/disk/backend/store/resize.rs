@@ -9,7 +9,7 @@ use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{MutexGuard, PoisonError};
 
-use super::{Opened, Store};
+use super::{Opened, Store, background};
 use crate::disk::backend::backing::Allocation;
 use crate::disk::backend::blocks::Blocks;
 use crate::disk::backend::daemon::{self, Image};
@@ -139,7 +139,7 @@ impl Store {
         current.blocks.flush()?;
         let Opened { blocks, lock, .. } = opened.take().ok_or_else(closed)?;
         // Each step counts as I/O, so that the waiting requests do not look hung. Unlocking an image takes seconds.
-        self.activity.count(|| drop(blocks));
+        self.activity.count(|| background::end(blocks));
         let resized = if is_too_small {
             self.activity.count(|| daemon::resize(image, bytes))
         } else {
@@ -151,7 +151,7 @@ impl Store {
             marks.exit();
         }
         let (backing, bytes) = reopened?;
-        let blocks = Blocks::new(backing, self.block_bytes, self.activity.clone());
+        let blocks = Blocks::new(backing, self.block_bytes, self.activity.clone()).into();
         *opened = Some(Opened {
             blocks,
             bytes,

@@ -1,7 +1,11 @@
 //! Backends that are slow or return errors.
 
+use std::sync::mpsc;
+
 use super::*;
 use crate::disk::nbd::Failure;
+use crate::disk::replication::reading::Readers;
+use crate::disk::{DiskRead, ReadFailures};
 use crate::spec::ErrorPolicy;
 
 /// A backend that fails every request while its flag is set.
@@ -94,16 +98,7 @@ fn writer_waits_for_a_checkpoint_once_the_epoch_has_its_flushes() {
 #[test]
 fn failed_read_of_a_replicated_disk_waits_for_a_failover_and_marks_the_range() {
     let folder = tempfile::tempdir().expect("create a directory");
-    let (disks, _) = failing(folder.path(), |store| {
-        let known = store.known("a guest").expect("read the identity");
-        let marks = Bitmap::create(
-            &folder.path().join("marks"),
-            BLOCK as u64,
-            &known,
-            Contents::Data,
-        );
-        store.with_bitmap(Arc::new(marks.expect("create")))
-    });
+    let (disks, _) = failing(folder.path(), |store| replicated(folder.path(), store));
     let read = || disks.device(0).read(0, &mut Buffer::new(BLOCK));
     let alive = crate::support::alive::Alive::default();
     disks.work().report_to(&alive);
@@ -181,4 +176,84 @@ fn promotion_neither_reads_nor_repeats_a_discard() {
         operations_of_promotion(16 << 30),
         operations_of_promotion(1 << 20)
     );
+}
+
+fn replicated(folder: &Path, store: Store) -> Store {
+    let known = store.known("a guest").expect("read the identity");
+    let marks = Bitmap::create(&folder.join("marks"), BLOCK as u64, &known, Contents::Data);
+    store.with_bitmap(Arc::new(marks.expect("create")))
+}
+
+/// Queues a read for references. The result tells whether it has succeeded.
+fn queue_read(disks: &Disks) -> mpsc::Receiver<bool> {
+    let (sender, result) = mpsc::channel();
+    let done = move |data: Option<Bytes>| sender.send(data.is_some()).expect("the test waits");
+    let range = 0..BLOCK as u64;
+    disks.queue_read(DiskRead { disk: 0, range }, Box::new(done));
+    result
+}
+
+#[test]
+fn failed_read_on_the_secondary_is_reported_once_and_joins_the_next_resync() {
+    let folder = tempfile::tempdir().expect("create a directory");
+    let (disks, _) = failing(folder.path(), |store| replicated(folder.path(), store));
+    assert_eq!(queue_read(&disks).recv(), Ok(false));
+    let failures = disks.take_read_failures();
+    assert_eq!((failures.count, failures.needs_resync), (1, true));
+    let message = failures.message.expect("a message");
+    assert!(message.contains("Input/output error"), "{message}");
+    let failures = disks.take_read_failures();
+    assert_eq!((failures.count, failures.needs_resync), (0, true));
+    // Each epoch does this.
+    disks.mark_clean();
+    assert_eq!(disks.marks()[0].marks, [1]);
+    assert_eq!(disks.take_read_failures(), ReadFailures::default());
+}
+
+/// A backend whose read meets the test at a barrier when it begins, and again before it ends.
+#[derive(Debug)]
+struct HungRead(Arc<Barrier>);
+
+impl Backing for HungRead {
+    fn read(&self, _: u64, _: &mut [u8]) -> io::Result<()> {
+        self.0.wait();
+        self.0.wait();
+        Ok(())
+    }
+
+    fn write(&self, _: u64, _: &[u8]) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn zero(&self, _: Range<u64>, _: bool) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn flush(&self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[test]
+fn hung_read_for_references_is_reported_and_delays_neither_a_promotion_nor_a_close() {
+    let folder = tempfile::tempdir().expect("create a directory");
+    let barrier = Arc::new(Barrier::new(2));
+    let (disks, _) = failing(folder.path(), |store| replicated(folder.path(), store));
+    disks.shared.stores[0].open_on(Box::new(HungRead(Arc::clone(&barrier))));
+    let mut readers = Readers::start(&disks.shared);
+    let range = 0..BLOCK as u64;
+    readers.queue(DiskRead { disk: 0, range }, Box::new(drop));
+    barrier.wait();
+    let mut take_stall = || readers.take_stall(Duration::from_nanos(1));
+    assert_eq!([take_stall(), take_stall()], [true, false]);
+    barrier.wait();
+
+    let read = queue_read(&disks);
+    barrier.wait();
+    let promote = || disks.take_over(&Writes::new(1), OtherHolders::Gone);
+    promote().expect("take over");
+    disks.abandon_take_over();
+    promote().expect("take over again");
+    barrier.wait();
+    assert_eq!(read.recv(), Ok(true));
 }

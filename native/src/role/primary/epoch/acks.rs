@@ -25,6 +25,9 @@ impl<P: Ports> Checkpoints<'_, P> {
         self.update_estimates(engine, &in_flight, acked_at);
         self.store_delta_bases();
         self.capture.captured.clear();
+        if let Some(index) = &mut self.capture.encoder.references {
+            index.acknowledge();
+        }
         Ok(progress)
     }
 

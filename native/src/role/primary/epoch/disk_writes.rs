@@ -90,7 +90,7 @@ impl<P: Ports> Checkpoints<'_, P> {
             return;
         };
         let (index, encoded) = (
-            self.capture.encoder.references.as_ref(),
+            &mut self.capture.encoder.references,
             &mut self.capture.costs.encoded,
         );
         let before = link.outgoing.bytes_encoded();
@@ -103,7 +103,10 @@ impl<P: Ports> Checkpoints<'_, P> {
                 None => index.hasher().digests(data),
             };
             let references: Vec<_> = digests.into_iter().map(|it| index.find(it)).collect();
-            encoded.references += references.iter().flatten().count();
+            for reference in references.iter().flatten() {
+                index.note_named(reference.source);
+                encoded.references += 1;
+            }
             references
         });
         encoded.disk_bytes = link.outgoing.bytes_encoded() - before;

@@ -16,6 +16,9 @@ impl<P: Ports> Checkpoints<'_, P> {
         // The secondary applies the first checkpoint before it accepts the second.
         self.peer.record_ack(self.capture.captured.count());
         std::mem::swap(&mut self.capture.captured, &mut self.capture.overlapped);
+        if let Some(index) = &mut self.capture.encoder.references {
+            index.begin_overlap();
+        }
     }
 
     /// Handles the ack of the earlier checkpoint. Returns false if only one is in flight.
@@ -33,6 +36,9 @@ impl<P: Ports> Checkpoints<'_, P> {
         }
         self.update_estimates(engine, &earlier, acked_at);
         self.capture.overlapped.clear();
+        if let Some(index) = &mut self.capture.encoder.references {
+            index.acknowledge_earlier();
+        }
         Ok(true)
     }
 }

@@ -40,8 +40,14 @@ impl Capture {
         self.early_writes.may_continue
     }
 
+    /// Makes the sources of the unacknowledged references pending. The secondary closes the link if it finds one of them wrong,
+    /// and a frame that named the page could be lost with that link.
     pub fn end_references(&mut self, disks: &impl Storage) {
-        self.encoder.references = None;
+        if let Some(index) = self.encoder.references.take() {
+            for pages in index.unverified_pages() {
+                self.pending.union_with(pages);
+            }
+        }
         (self.disk_reads, self.early_writes) = (DiskReads::default(), EarlyWrites::default());
         disks.with_bulk_log(|log| log.restart(false));
     }
