@@ -1,5 +1,5 @@
-//! Decides whether a resync may overwrite a disk. The disk must be blank, have a permit, or be a copy of the source that is not
-//! provably newer.
+//! Decides whether a resync may overwrite a disk. Without a permit, the disk must be an unrelated blank one, or a copy of the
+//! source that is not provably newer.
 
 use std::{fs, io};
 
@@ -26,10 +26,11 @@ pub(super) fn admit<'a>(
         if !is_foreign && !is_newer {
             continue;
         }
-        let is_free = may_discard(store, marks).map_err(|source| WritebackError::Unreadable {
-            store: store.name(),
-            source,
-        })?;
+        let is_free =
+            may_discard(store, marks, is_foreign).map_err(|source| WritebackError::Unreadable {
+                store: store.name(),
+                source,
+            })?;
         if !is_free {
             let target = marks.path().file_stem().unwrap_or_default();
             refused.push(format!("{} ({})", target.display(), store.name()));
@@ -45,16 +46,19 @@ pub(super) fn admit<'a>(
 }
 
 /// Whether the data of `store` may be lost. Records a refusal.
-fn may_discard(store: &Store, marks: &Bitmap) -> io::Result<bool> {
+fn may_discard(store: &Store, marks: &Bitmap, is_foreign: bool) -> io::Result<bool> {
     let label = label_of(&store.name(), marks.store());
     let is_permitted = || fs::read(permit_of(marks.path())).is_ok_and(|it| it == label.as_bytes());
     if store.is_expendable() || is_permitted() {
         return Ok(true);
     }
-    // The check opens the backend, and an image must have only one storage daemon.
-    store.close();
-    if store.read_is_blank()? {
-        return Ok(true);
+    // The check reads only the start of the disk, so it does not apply to a copy that is known to have later writes.
+    if is_foreign {
+        // It opens the backend, and an image must have only one storage daemon.
+        store.close();
+        if store.read_is_blank()? {
+            return Ok(true);
+        }
     }
     if let Err(error) = fs::write(refusal_of(marks.path()), label) {
         tracing::warn!(disk = store.name(), %error, "failed to record the refused resync");

@@ -40,7 +40,8 @@ fn write_at(host: &Host, offset: u64) {
 fn pair() -> (Host, Host) {
     let (one, other) = (Host::new(), Host::new());
     one.disks.open(OtherHolders::Live).expect("open");
-    write_at(&one, 0);
+    // The start of the disk stays blank.
+    write_at(&one, BYTES / 4);
     resync(&one, &other, 1);
     assert!(one.marks[0].marked().is_clear());
     (one, other)
