@@ -27,9 +27,9 @@ test('a skipped check neither passes nor fails the test', () => {
 });
 
 test('a warning has a remedy, but does not fail the test', () => {
-  const detail = 'a load changes MSR 0x600';
+  const detail = 'a load changes MSR 0x140';
   const text = describeReport(report({ ...PASSED, 'kvm-state': { result: 'warning', detail } }));
-  expect(text).toMatch(/^WARN {2}kvm-state: .+ \(a load changes MSR 0x600\)\n {6}do: test a move/m);
+  expect(text).toMatch(/^WARN {2}kvm-state: .+ \(a load changes MSR 0x140\)\n {6}do: test a move/m);
   expect(text).toContain('The selftest passed in 9 s: 24 passed, 0 failed, 0 skipped, 1 with a warning.');
 });
 

@@ -38,7 +38,7 @@ const UNCHANGED_MSRS: [RangeInclusive<u32>; 3] =
     [0x10..=0x12, 0x6e0..=0x6e0, 0x4000_0000..=0x4bff_ffff];
 
 /// MSRs that may differ. docs/reference/guests.md lists those that the guest loses.
-const KNOWN_MSRS: [RangeInclusive<u32>; 14] = [
+const KNOWN_MSRS: [RangeInclusive<u32>; 15] = [
     // Clocks: the TSC, and Hyper-V's run time and reference time.
     0x10..=0x10,
     0x4000_0010..=0x4000_0010,
@@ -55,6 +55,8 @@ const KNOWN_MSRS: [RangeInclusive<u32>; 14] = [
     0xc001_0015..=0xc001_0015,
     // `DEBUGCTL` and the last branch record.
     0x1d9..=0x1de,
+    // Intel's `DS_AREA`. It serves only PEBS and the branch trace store, which a migratable CPU does not offer.
+    0x600..=0x600,
     // AMD's performance counters.
     0xc001_0000..=0xc001_0007,
     0xc001_0200..=0xc001_020b,
@@ -261,6 +263,7 @@ mod tests {
             "events at offset 0xb"
         );
         assert_eq!(difference(Part::of_msr(0x10), 16), None);
+        assert_eq!(difference(Part::of_msr(0x600), 16), None);
         assert_eq!(
             difference(Part::of_msr(0x140), 16).expect("named"),
             "MSR 0x140"
