@@ -76,7 +76,7 @@ pub trait HostedVm: Vm<Disks = Disks> + Sized + Send + 'static {
     fn has_exited_within(&self, timeout: Duration) -> bool;
 
     /// Stops the VM permanently, without waiting for its exit.
-    fn kill(&self);
+    fn kill(&mut self);
 }
 
 impl HostedVm for qemu::Guest {
@@ -134,7 +134,8 @@ impl HostedVm for qemu::Guest {
         self.exits_within(timeout)
     }
 
-    fn kill(&self) {
+    fn kill(&mut self) {
+        self.stop_tracker();
         self.end();
     }
 }
@@ -186,7 +187,7 @@ impl HostedVm for xen::Guest {
         self.exits_within(timeout)
     }
 
-    fn kill(&self) {
+    fn kill(&mut self) {
         self.end();
     }
 }

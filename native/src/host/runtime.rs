@@ -147,7 +147,7 @@ impl<G: HostedVm> Runtime for Host<G> {
         }
     }
 
-    fn kill(&self, guest: &G) {
+    fn kill(&self, guest: &mut G) {
         guest.kill();
     }
 

@@ -11,6 +11,7 @@ mod listener;
 pub(crate) mod log_limiter;
 mod rate_limiter;
 mod rdma;
+mod reason;
 pub mod secure;
 mod send_limits;
 mod transfer;

@@ -187,6 +187,7 @@ impl<P: Ports> Engine<P> {
                     (status.encoding, status.paused_for, status.crash) = (None, None, None);
                     (status.suspend, status.compare, status.scrub) = (None, None, None);
                     status.avoided_peers.clear();
+                    status.device_ejected = false;
                 }
                 Role::Primary => (status.swap_generation, status.follower) = (None, None),
             }

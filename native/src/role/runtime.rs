@@ -75,7 +75,7 @@ pub trait Runtime: Ports + Sized + 'static {
     fn has_exited(&self, guest: &Self::Vm, error: &Fatal) -> bool;
 
     /// Destroys the VM without waiting for its exit.
-    fn kill(&self, guest: &Self::Vm);
+    fn kill(&self, guest: &mut Self::Vm);
 
     /// Drops `value` without delaying the caller.
     fn drop_in_background(&self, value: impl Send + 'static);

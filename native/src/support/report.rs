@@ -21,6 +21,36 @@ pub enum ReasonCode {
     CephBlocklist,
     /// No TCP connection to the sync port of the peer is possible.
     PeerUnreachable,
+    /// The primary lacks its sync address, or a route to the peer.
+    NoRoute,
+    /// An open connection was closed, or fell silent.
+    LinkLost,
+    /// Something other than the expected engine answers at the peer's address.
+    WrongPeer,
+    /// The sync keys differ, or one of them is unusable.
+    SyncKey,
+    /// Only one node uses TLS.
+    TransportDiffers,
+    /// The engines have no protocol version in common.
+    ReleaseDiffers,
+    /// The peer cannot provide the guest's CPU.
+    CpuDiffers,
+    /// The peer has another image in a CD-ROM drive.
+    MediumDiffers,
+    /// The peer's machine differs in another way.
+    MachineDiffers,
+    /// The peer holds a guest, a replica or disks that this primary may not replace.
+    PeerKeepsState,
+    /// A checkpoint does not fit in the peer's memory.
+    PeerMemory,
+    /// The peer's hypervisor cannot load the guest's device state.
+    RestoreFailed,
+    /// The guest writes faster than the initial sync copies.
+    SyncTooSlow,
+    /// The guest writes faster than `resync_rate` allows the initial sync to copy.
+    ResyncLimited,
+    /// The storage of a disk fails or is unusable.
+    DiskFailing,
     /// A code that this version does not know.
     #[serde(other)]
     Other,

@@ -41,6 +41,16 @@ impl Fingerprint {
     /// The key of the identities of the writable shared disks in `values`.
     pub const STORES: &str = "stores of the disks";
 
+    /// The key of a CD-ROM image in `values`, before the number of its drive. The first drive has the number 1.
+    pub const MEDIUM: &str = "CD-ROM image ";
+
+    /// The index of the first CD-ROM drive whose images differ.
+    pub fn differing_medium(&self, other: &Self) -> Option<usize> {
+        let number = |name: &str| name.strip_prefix(Self::MEDIUM)?.parse::<usize>().ok();
+        let names = different(&self.values, &other.values);
+        names.into_iter().find_map(number)?.checked_sub(1)
+    }
+
     /// Whether both machines write to the same shared storage, or both write to none.
     pub fn has_same_storage(&self, other: &Self) -> bool {
         self.values.get(Self::STORES) == other.values.get(Self::STORES)

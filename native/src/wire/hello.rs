@@ -147,6 +147,10 @@ pub enum RefuseCode {
     Fingerprint,
     /// The fingerprints name different shared storage. Releases up to 0.4.0 send `Fingerprint` instead.
     Storage,
+    /// The secondary cannot provide the guest's CPU. Releases up to 0.7.0 send `Fingerprint` instead.
+    Cpu,
+    /// The fingerprints name different CD-ROM images. Releases up to 0.7.0 send `Fingerprint` instead.
+    Medium,
     /// This engine is not a secondary.
     Role,
     /// The primary's generation is older than the replica's.

@@ -18,6 +18,7 @@ mod disk_errors;
 mod disk_server;
 mod disks;
 mod download;
+mod eject;
 mod encoding;
 mod engine_start;
 mod epoch_limits;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use crate::common::engine::{CommandError, Engine, behind_proxy, pc_spec};
+use crate::common::engine::{CommandError, Engine, behind_proxy, pc_spec, spec};
 use crate::common::proxy::Proxy;
 use crate::common::shell::{add_to_cmdline, run};
 use crate::common::{Lab, eventually, in_guest_lab};
@@ -171,5 +171,31 @@ fn a_change_survives_a_link_failure_and_respects_a_locked_tray() {
         second.promote("hot", 2).expect("failover");
         run("kill $(cat /readers)");
         assert_reads(300, "other");
+    });
+}
+
+#[test]
+fn a_replaced_image_names_its_drive_and_an_eject_restores_protection() {
+    in_guest_lab(|lab| {
+        let path = image(lab, "old", 32);
+        let [first, second] = [1, 2].map(|node| {
+            let mut spec = spec(lab, node);
+            let drive = json!({"name": "sdb", "bus": "ide", "medium": path});
+            spec["machine"]["cdroms"] = json!([drive]);
+            spec["machine"]["media_record"] = json!(lab.folder().join(format!("media-{node}")));
+            spec
+        });
+        let first = Engine::start(&first);
+        first.promote("cold", 1).expect("cold");
+        fs::rename(image(lab, "new", 40), &path).expect("replace the image");
+        let second = Engine::start(&second);
+        let status = first.wait_error("the image in drive sdb differs");
+        let cause = json!({"code": "medium-differs", "node": "n2"});
+        assert_eq!(status["last_error_cause"], cause);
+
+        first.command(request(None, true)).expect("eject");
+        first.wait_state("protected");
+        second.stop();
+        first.stop();
     });
 }

@@ -44,6 +44,7 @@ fn role_reversal_keeps_the_guest_protected_without_a_resync() {
             traffic.wait_progress(100);
             assert_eq!(to.log_count("starting initial sync"), initial_syncs);
             assert_eq!(to.status()["state"], "protected");
+            assert_eq!(from.log_count("dirty-page tracking failed"), 0);
             (from, to) = (to, from);
         }
         // The replica is still valid for a failover.

@@ -39,22 +39,25 @@ fn machine_mismatch_is_reported_and_the_guest_continues() {
         let script = |name: &str, more: &str| {
             json!(qemu_script(lab, name, &format!("exec $QEMU \"$@\" {more}")))
         };
-        for (field, value, difference) in [
+        for (field, value, difference, code) in [
             (
                 "qemu_arguments",
                 json!(["-device", "i6300esb"]),
                 "QEMU's further arguments: \"-device i6300esb\" on n2, nothing on n1; also different: devices",
+                "machine-differs",
             ),
             // The engine can detect changes made by a wrapper script only by querying QEMU.
             (
                 "qemu",
                 script("cpu", "-cpu qemu64,svm=off,+ssse3"),
                 "CPU features: only n2 has ssse3; also different: CPU bits",
+                "cpu-differs",
             ),
             (
                 "qemu",
                 script("device", "-device virtio-rng-pci,addr=9"),
                 "devices: only n2 has virtio-rng-device, virtio-rng-pci at 09.0",
+                "machine-differs",
             ),
         ] {
             let mut other = spec(lab, 2);
@@ -65,6 +68,8 @@ fn machine_mismatch_is_reported_and_the_guest_continues() {
             for engine in [&first, &second] {
                 engine.wait_error(&message);
             }
+            let cause = json!({"code": code, "node": "n2"});
+            assert_eq!(first.status()["last_error_cause"], cause);
             assert_eq!(first.status()["state"], "solo");
             assert_eq!(second.status()["state"], "empty");
             traffic.wait_progress(5);
@@ -207,7 +212,8 @@ fn failed_test_restore_reports_the_qemu_error_and_the_guest_continues() {
         // Each attempt needs an initial sync, so the primary delays the retry.
         traffic.wait_progress(500);
         assert_eq!(first.log_count("starting initial sync"), 1);
-        first.wait_error("retrying in 30 s");
+        let status = first.wait_error("retrying in 30 s");
+        assert_eq!(status["last_error_cause"]["code"], "restore-failed");
         let refusal = second.promote("hot", 2).expect_err("empty");
         assert_eq!(refusal.code, "replica-incomplete");
         second.stop();

@@ -407,6 +407,9 @@ pub struct Status {
     /// The nodes that get no replica because of `avoid-peer`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub avoided_peers: Vec<String>,
+    /// Whether the guest has ejected a PCI device from this QEMU. Any other QEMU has the device again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub device_ejected: bool,
     /// The disks and CD-ROM drives that have a target name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub drives: Vec<Drive>,
@@ -532,6 +535,7 @@ impl Status {
             drives: Vec::new(),
             ports: Vec::new(),
             ports_error: None,
+            device_ejected: false,
             errors: Vec::new(),
             last_error: None,
             last_error_cause: None,

@@ -147,6 +147,15 @@ impl Tracker {
         }
     }
 
+    /// Stops the thread that resolves faults, and waits for its current batch. A later write of QEMU blocks.
+    pub fn stop_thread(&mut self) {
+        match self {
+            Self::PageTables(tracker) => tracker.stop_thread(),
+            Self::KvmLog(tracker) => tracker.stop_thread(),
+            Self::Compare(_) => {}
+        }
+    }
+
     /// Write-protects the next batch of RAM and returns true when done. A batch takes a few milliseconds, and 16 GiB take
     /// more than a second in total.
     ///

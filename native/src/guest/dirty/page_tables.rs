@@ -86,6 +86,11 @@ impl PageTables {
         })
     }
 
+    /// See [`super::Tracker::stop_thread`].
+    pub(super) fn stop_thread(&mut self) {
+        self.fault_handler = None;
+    }
+
     /// See [`super::Tracker::begin`].
     pub(super) fn begin(&mut self) -> Result<(), TrackerError> {
         if self.ram_lock.lock().has_failed() {

@@ -15,6 +15,8 @@ pub enum GuestEvent {
     Panicked,
     /// The guest reported a panic that it handles itself, with a crash kernel.
     CrashLoaded,
+    /// The guest ejected a PCI device, and the hypervisor has removed it.
+    Ejected,
     /// The vCPUs stopped at this Unix time.
     Stopped(Duration),
     /// The vCPUs resumed at this Unix time.

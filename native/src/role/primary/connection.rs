@@ -366,7 +366,8 @@ impl<P: Ports> Primary<P> {
             if self.peer.is_dialing() {
                 tracing::info!("{message}");
             } else {
-                engine.report_replication_error(message);
+                let cause = error.reason_code().map(|code| code.on(node));
+                engine.report(Subsystem::Replication, message, cause);
             }
             self.publish_status(engine);
         }

@@ -366,7 +366,7 @@ impl<P: Runtime> Primary<P> {
             Ok(next @ Next::Replica(_)) => {
                 // QEMU takes about 100 ms to exit. Reap it in the background, because the new primary is waiting for
                 // this replica.
-                engine.ports.kill(&self.guest.vm);
+                engine.ports.kill(&mut self.guest.vm);
                 engine.ports.drop_in_background(self);
                 return Ok(next);
             }

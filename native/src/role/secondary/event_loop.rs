@@ -12,6 +12,7 @@ use crate::limits::HEARTBEAT;
 use crate::link::{Accept, LinkError};
 use crate::role::replica::ReplicaState;
 use crate::role::{Ready, RoleServices, Runtime};
+use crate::support::report::ReasonCode;
 
 impl<P: Ports> Secondary<P> {
     /// Runs one iteration of the event loop.
@@ -75,7 +76,8 @@ impl<P: Ports> Secondary<P> {
                 }
             }
             if let Some(verdict) = self.test_restore.poll() {
-                let sent = self.finish_test_restore(engine, verdict, None);
+                let code = verdict.1.is_some().then_some(ReasonCode::RestoreFailed);
+                let sent = self.finish_test_restore(engine, verdict, code);
                 self.settle(engine, sent);
             }
             while let Ok(order) = engine.commands.try_recv() {
@@ -112,7 +114,8 @@ impl<P: Ports> Secondary<P> {
             // The result of a test restore also rejects an initial sync for other reasons.
             Err(lost) => {
                 let why = disks::explain(engine, &lost);
-                self.finish_test_restore(engine, (self.replica.epoch + 1, Some(why)), lost.code())
+                let code = lost.code().or(Some(ReasonCode::DiskFailing));
+                self.finish_test_restore(engine, (self.replica.epoch + 1, Some(why)), code)
             }
         };
         self.settle(engine, sent);

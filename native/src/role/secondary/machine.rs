@@ -30,10 +30,19 @@ pub fn handle_mismatch<P: Ports>(
                     "{node} cannot use the running guest's definition: {failure}; {message}"
                 );
             }
-            let code = if own.has_same_storage(&caller.hello.fingerprint) {
+            let theirs = &caller.hello.fingerprint;
+            let code = if !own.has_same_storage(theirs) {
+                RefuseCode::Storage
+            } else if let Some(index) = own.differing_medium(theirs) {
+                if let Some(drive) = engine.spec.machine.cdroms.get(index) {
+                    message = format!("the image in drive {} differs: {message}", drive.name);
+                }
+                RefuseCode::Medium
+            } else if own.differs_beyond_cpu(theirs) {
                 RefuseCode::Fingerprint
             } else {
-                RefuseCode::Storage
+                // With equal fingerprints, the hosts' CPUs differ, for example in the frequency of the TSC.
+                RefuseCode::Cpu
             };
             refusals.refuse(engine, caller, code, message);
             None

@@ -52,6 +52,15 @@ impl Fingerprint {
         (self.visible(theirs)).difference(node, &theirs.visible(self), their_node)
     }
 
+    /// Whether the most significant guest-visible difference concerns something other than the CPU.
+    pub fn differs_beyond_cpu(&self, other: &Self) -> bool {
+        let ours = self.visible(other);
+        let theirs = other.visible(self);
+        let mut names = different(&ours.values, &theirs.values);
+        names.extend(different(&ours.sets, &theirs.sets));
+        names.first().is_some_and(|name| !name.starts_with("CPU "))
+    }
+
     /// Whether both machines run the same QEMU build with the same arguments. A test restore in one direction then covers
     /// the other direction too.
     pub fn is_same_build(&self, other: &Self) -> bool {
@@ -196,6 +205,15 @@ mod tests {
             assert_eq!(ours.incompatibility("n1", &theirs, "n2"), None);
             assert!(!ours.is_same_build(&theirs), "{changes:?}");
         }
+    }
+
+    #[test]
+    fn a_difference_of_the_cpu_is_told_from_its_causes() {
+        let differs = |changes: &[(&str, &str)]| machine(&[]).differs_beyond_cpu(&machine(changes));
+        assert!(!differs(&[("sse2", "avx"), ("u1", "u2")]));
+        assert!(!differs(&[("[26]", "[25]")]));
+        assert!(differs(&[("sse2", "avx"), ("f1", "f2")]));
+        assert!(differs(&[("ps2", "usb-kbd")]));
     }
 
     #[test]

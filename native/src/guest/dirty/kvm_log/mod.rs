@@ -87,6 +87,11 @@ impl KvmLog {
         })
     }
 
+    /// See [`super::Tracker::stop_thread`].
+    pub(super) fn stop_thread(&mut self) {
+        self.fault_handler = None;
+    }
+
     /// See [`super::Tracker::begin`].
     pub(super) fn begin(&mut self) -> Result<(), TrackerError> {
         self.is_complete = false;

@@ -152,7 +152,7 @@ fn sizes(disk_bytes: &[u64]) -> String {
 }
 
 fn medium_key(index: usize) -> String {
-    format!("CD-ROM image {}", index + 1)
+    format!("{}{}", Fingerprint::MEDIUM, index + 1)
 }
 
 fn digest(path: &Path) -> io::Result<String> {

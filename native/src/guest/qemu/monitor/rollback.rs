@@ -122,6 +122,8 @@ impl Rollback {
             }
             GuestEvent::PoweredOff => Err(stopped_by_itself("powered off")),
             GuestEvent::Panicked => Err(stopped_by_itself("panicked")),
+            // A rollback cannot bring the device back.
+            GuestEvent::Ejected => Err(stopped_by_itself("ejected a device")),
             GuestEvent::Stopped(_) if self.request.is_none() => Err(stopped_by_itself("stopped")),
             GuestEvent::Stopped(_)
             | GuestEvent::Resumed(_)

@@ -280,6 +280,13 @@ impl Guest {
         exit::is_signalled_within(self.pidfd.as_fd(), timeout)
     }
 
+    /// Stops the tracker's thread, which would report QEMU's exit as a failure. The guest must not run afterwards.
+    pub fn stop_tracker(&mut self) {
+        if let Some(tracker) = &mut self.tracker {
+            tracker.stop_thread();
+        }
+    }
+
     /// Sends SIGKILL to QEMU without waiting for its exit.
     pub fn end(&self) {
         // Use the pidfd, because the pid may have been reused.

@@ -54,6 +54,12 @@ struct Shutdown {
 }
 
 #[derive(Deserialize)]
+struct Deleted {
+    /// The device's path in QEMU's object tree.
+    path: String,
+}
+
+#[derive(Deserialize)]
 struct Migration<'a> {
     #[serde(borrow)]
     status: Cow<'a, str>,
@@ -123,6 +129,11 @@ fn event(
         "WATCHDOG" => Some(GuestEvent::Watchdog),
         "GUEST_PANICKED" => Some(GuestEvent::Panicked),
         "GUEST_CRASHLOADED" => Some(GuestEvent::CrashLoaded),
+        "DEVICE_DELETED" => {
+            let payload: Payload<Deleted> = serde_json::from_slice(line)?;
+            // A virtio device has a second event for its back end.
+            (!payload.data.path.ends_with("/virtio-backend")).then_some(GuestEvent::Ejected)
+        }
         // The only job is the `snapshot-load` of a follower.
         "MIGRATION" | "JOB_STATUS_CHANGE" => {
             let payload: Payload<Migration<'_>> = serde_json::from_slice(line)?;
@@ -162,6 +173,11 @@ mod tests {
         let stop = r#"{"timestamp":{"seconds":7,"microseconds":8},"event":"STOP"}"#;
         let at = Duration::from_micros(7_000_008);
         assert!(matches!(parse(stop), Line::Event(GuestEvent::Stopped(found)) if found == at));
+        let deleted =
+            r#"{"event":"DEVICE_DELETED","data":{"path":"/machine/peripheral-anon/device[1]"}}"#;
+        assert!(matches!(parse(deleted), Line::Event(GuestEvent::Ejected)));
+        let backend = deleted.replace("[1]", "[1]/virtio-backend");
+        assert!(matches!(parse(&backend), Line::Other));
         let other = r#"{"event":"JOB","data":{"status":1,"guest":"x"},"timestamp":{"seconds":1,"microseconds":2}}"#;
         assert!(matches!(parse(other), Line::Other));
         for broken in [

@@ -77,6 +77,10 @@ impl<P: Ports> Execution<P> {
                 GuestEvent::Watchdog => self.note_watchdog(engine),
                 GuestEvent::Panicked => self.note_panic(engine),
                 GuestEvent::CrashLoaded => crash::note_crash_kernel(engine),
+                GuestEvent::Ejected => {
+                    tracing::warn!("the guest ejected a PCI device");
+                    (engine.shared_status).update(|status| status.device_ejected = true);
+                }
                 GuestEvent::Loaded | GuestEvent::LoadFailed => {}
             }
         }

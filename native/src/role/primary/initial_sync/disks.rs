@@ -4,10 +4,11 @@ use std::time::Instant;
 
 use super::throttle::Round;
 use super::{InitialSync, as_f64};
+use crate::control::messages::Subsystem;
 use crate::disk::{DiskReplicas, ReplicaBitmap};
 use crate::limits::{COPY_REST_BYTES, PAGE_BYTES};
 use crate::role::primary::{Checkpoints, Engine, Failure, Ports};
-use crate::support::report;
+use crate::support::report::{self, ReasonCode};
 use crate::wire::ControlKind;
 use crate::wire::disk_copies::encode_copies;
 
@@ -60,7 +61,8 @@ impl InitialSync {
                 "cannot build a replica: failed to read a guest disk: {}",
                 report::chain(&error)
             );
-            return Err(Failure::Sync(why, None));
+            let cause = ReasonCode::DiskFailing.on(&engine.spec.node);
+            return Err(Failure::Sync(why, Some(cause)));
         }
         let Some(disk_pending) = disks.unsent_bytes() else {
             self.awaits_disk_batch = true;
@@ -76,20 +78,19 @@ impl InitialSync {
             // A user who limits the resync rate gives the guest priority, so do not throttle it.
             let is_slowed = engine.tuning.resync_mib_per_s > 0;
             let is_throttled = !is_slowed && self.convergence.increase_throttle(round);
-            let speed = if is_slowed {
-                "the resync_rate limit"
+            let (speed, code) = if is_slowed {
+                ("the resync_rate limit", ReasonCode::ResyncLimited)
             } else {
-                "the resync throughput"
+                ("the resync throughput", ReasonCode::SyncTooSlow)
             };
             let then = if is_throttled {
                 "throttling the guest until the initial sync completes"
             } else {
                 "the guest is unprotected until it writes less"
             };
-            engine.report_replication_error(format!(
-                "guest disk writes exceed {speed} to {}; {then}",
-                parts.peer.name()
-            ));
+            let node = parts.peer.name();
+            let message = format!("guest disk writes exceed {speed} to {node}; {then}");
+            engine.report(Subsystem::Replication, message, Some(code.on(node)));
         }
         if let Some(copies) = disks.begun() {
             self.has_begun_disks = true;

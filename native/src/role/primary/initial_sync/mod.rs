@@ -28,6 +28,7 @@ use crate::limits::PAGE_BYTES;
 use crate::link::SendLimits;
 use crate::support::fault::{Fault, is_injected};
 use crate::support::page_set::PageSet;
+use crate::support::report::ReasonCode;
 
 /// Pre-copy ends when the remaining pages fit in this fraction (1/N) of the staging area.
 const REST_DIVISOR: usize = 4;
@@ -398,7 +399,8 @@ impl InitialSync {
                     parts.peer.name(),
                     100 - THROTTLE_MAX_PERCENT
                 );
-                return Err(Failure::Sync(why, None));
+                let cause = ReasonCode::SyncTooSlow.on(parts.peer.name());
+                return Err(Failure::Sync(why, Some(cause)));
             }
         }
         self.stop_yielding();

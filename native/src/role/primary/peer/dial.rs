@@ -3,7 +3,6 @@
 //! In the second case, the old link stays in use until the secondary accepts the new one. Both sides then handle the
 //! replacement like a reconnection, so the replica is kept.
 
-use std::io::ErrorKind::{ConnectionRefused, HostUnreachable, PermissionDenied, TimedOut};
 use std::time::Duration;
 
 use super::Peer;
@@ -93,7 +92,7 @@ impl<P: Ports> Peer<P> {
         let result = engine.dialer.result()?;
         // Discard an attempt that this engine began before it last became primary.
         let (revision, began) = self.dialing.take()?;
-        let code = result.as_ref().err().and_then(reason_code);
+        let code = result.as_ref().err().and_then(DialError::reason_code);
         let cause = code.map(|code| code.on(self.name()));
         let message = match result {
             Err(error) => explain(self.name(), &error, &engine.spec.machine),
@@ -113,7 +112,8 @@ impl<P: Ports> Peer<P> {
                 }
                 Some(problem) if self.link.is_some() => problem,
                 Some(problem) => {
-                    engine.report_replication_error(problem);
+                    let cause = ReasonCode::WrongPeer.on(self.name());
+                    engine.report(Subsystem::Replication, problem, Some(cause));
                     // An immediate retry would reach the same node.
                     self.back_off(engine, output, WRONG_PEER_BACKOFF);
                     return None;
@@ -220,21 +220,6 @@ fn oldest_protocol(machine: &Machine) -> u16 {
     }
 }
 
-fn reason_code(error: &DialError) -> Option<ReasonCode> {
-    match error {
-        // A firewall causes each of these errors.
-        DialError::Connect { source, .. } => matches!(
-            source.kind(),
-            TimedOut | ConnectionRefused | HostUnreachable | PermissionDenied
-        )
-        .then_some(ReasonCode::PeerUnreachable),
-        DialError::Refused { refuse, .. } if refuse.code == RefuseCode::Storage => {
-            Some(ReasonCode::StorageDiffers)
-        }
-        _ => None,
-    }
-}
-
 fn explain(node: &str, error: &DialError, machine: &Machine) -> String {
     let why = report::chain(error);
     match error {
@@ -255,22 +240,6 @@ mod tests {
 
     use super::*;
     use crate::wire::Refuse;
-
-    #[test]
-    fn the_code_of_a_refusal_gives_the_reason_code_and_its_message_does_not() {
-        let refused = |code| DialError::Refused {
-            address: ([10, 0, 0, 2], 7900).into(),
-            refuse: Refuse {
-                code,
-                message: "stores of the disks".to_owned(),
-            },
-        };
-        assert_eq!(
-            reason_code(&refused(RefuseCode::Storage)),
-            Some(ReasonCode::StorageDiffers)
-        );
-        assert_eq!(reason_code(&refused(RefuseCode::Fingerprint)), None);
-    }
 
     #[test]
     fn only_a_guest_with_a_tpm_excludes_an_older_peer() {
