@@ -43,7 +43,10 @@ export async function status(options: StatusOptions, env: Environment): Promise<
   const hazards = await readHazards(overview);
   if (options.json) {
     const listed = overview.vms
-      .filter(({ is_local }) => is_local || isCheck || options.all || resource !== undefined)
+      .filter(
+        ({ is_local, local }) =>
+          is_local || local.details.denied === true || isCheck || options.all || resource !== undefined,
+      )
       .map((vm) => ({
         ...vm.local.details,
         protection: vm.protection,
@@ -81,8 +84,8 @@ function format({ cluster, vms }: Overview, hazards: Hazards, isBrief: boolean, 
     return `no resource runs on this node\n${why}`;
   }
   // If the cluster has no such resource or does not answer, the local error is the best explanation.
-  const hasDetails = ({ is_local, protection }: VmOverview) =>
-    !isBrief && (is_local || protection.state === 'unknown');
+  const hasDetails = ({ is_local, local, protection }: VmOverview) =>
+    !isBrief && (is_local || local.details.denied === true || protection.state === 'unknown');
   const details = vms.filter(hasDetails).map(({ local }) => describeInstance(local.details, isVerbose));
   return [...vms.map((vm) => summarize(vm, hazards.get(vm.resource))), ...details]
     .filter(Boolean)

@@ -12,7 +12,7 @@ const detail = (name: string, value: string): Row => [name, value, true];
 /** Formats the status of one instance on this node. Returns an empty string if it adds nothing to the VM's summary. */
 export function describeInstance(status: InstanceStatus, isVerbose = false): string {
   const { resource, node, phase = 'none', engine, frozen_since_ms } = status;
-  if (status.denied) return `${resource ?? ''}: only root may see the details of the instance on this node`;
+  if (status.denied) return `${resource ?? ''}: only root may see the instances on this node`;
   const rows: Row[] = engine
     ? engineRows(engine, frozen_since_ms)
     : [['state', phase === 'none' ? 'not running' : phase]];
