@@ -182,6 +182,7 @@ test('only the listed modules spawn processes', async () => {
     'engine/child.ts',
     'engine/identify.ts',
     'engine/network-cleanup.ts',
+    'engine/probe.ts',
     'host/convert-tpm.ts',
     'host/disk-facts.ts',
     'host/images.ts',

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use kemari_engine::console::client::{self, Ending};
-use kemari_engine::guest::qemu::offline_merge;
+use kemari_engine::guest::qemu::{offline_merge, probe};
 use kemari_engine::guest::tpm;
 use kemari_engine::guest::xen::keeper;
 use kemari_engine::support::report;
@@ -91,6 +91,13 @@ enum Tool {
         /// The image or the device.
         path: PathBuf,
     },
+    /// Check the disks and describe the machine without starting it, for `kemari adopt`. Prints one JSON object.
+    Probe {
+        /// The specification.
+        spec: PathBuf,
+    },
+    /// Print how two machines differ, for `kemari adopt`. Reads a JSON array of two outputs of `probe`.
+    CompareProbes,
     /// Test this host with two engines and a guest of its own, for `kemari selftest`. Prints one JSON object.
     Selftest {
         /// The specification of the first engine. Its firmware and its first disk must not exist yet.
@@ -126,6 +133,12 @@ fn run_tool(tool: Tool) -> ExitCode {
             .and_then(|identity| writeln!(std::io::stdout(), "{identity}"))
             .map(|()| ExitCode::SUCCESS)
             .map_err(|error| format!("failed to identify {}: {error}", path.display())),
+        Tool::Probe { spec } => probe::run(&spec)
+            .map(|()| ExitCode::SUCCESS)
+            .map_err(|error| report::chain(&*error)),
+        Tool::CompareProbes => probe::compare()
+            .map(|()| ExitCode::SUCCESS)
+            .map_err(|error| report::chain(&*error)),
         Tool::Selftest {
             first,
             second,

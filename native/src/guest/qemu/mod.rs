@@ -13,6 +13,7 @@ pub mod monitor;
 pub(super) mod net_sockets;
 pub mod offline_merge;
 pub(super) mod output;
+pub mod probe;
 mod process;
 pub mod qmp;
 mod repair;
