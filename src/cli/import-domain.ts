@@ -16,7 +16,7 @@ import { formatFindings } from './check-config.js';
 import { readDomainInput } from './domain-input.js';
 import { parseBridges, parseDrops } from './import-options.js';
 import { importSecrets } from './import-secrets.js';
-import { defaultPath, nextSteps } from './import-steps.js';
+import { basesByDisk, defaultPath, nextSteps } from './import-steps.js';
 
 export interface ImportOptions {
   readonly file: string;
@@ -56,7 +56,7 @@ export async function importDomain(options: ImportOptions): Promise<number> {
     ...chains.flatMap((one) => one.missing ?? []),
   ];
   const duplicates = vm ? await warnOfDuplicates(vm, path, document.toString()) : [];
-  const bases = chains.flatMap((chain) => chain.bases);
+  const bases = basesByDisk(chains);
   // A pipe cannot be read again, so the next import starts from the new file.
   const again = isPipe ? { ...options, file: path, bridge: [], drop: [] } : options;
   const paragraphs = [

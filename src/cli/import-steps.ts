@@ -1,6 +1,7 @@
 // The instructions that kemari import prints for an accepted domain.
 import { stat } from 'node:fs/promises';
 import { shellWord } from '../common/shell-word.js';
+import { attributeAt } from '../common/xml.js';
 import { creationCommand, locationOf, privateCreationCommand } from '../config/disk-location.js';
 import { isDrbdPath, nameOfSource } from '../domain/disk-source.js';
 import type { Allowed } from '../domain/read-domain.js';
@@ -8,14 +9,15 @@ import { SECRETS_DIR } from '../domain/secret.js';
 import type { Disk, Vm } from '../domain/vm.js';
 import { readDiskFacts } from '../host/disk-facts.js';
 import { isLocalFileSystem, isOnDrbd, mountContaining } from '../host/mounts.js';
+import type { Chain } from '../resolve/backing-chain.js';
 
 export interface Imported {
   readonly vm: Vm;
   readonly resource: string;
   readonly path: string;
   readonly allowed: Allowed;
-  /** The base images of the disks. */
-  readonly bases: readonly string[];
+  /** The base images of each disk, by target name. */
+  readonly bases: ReadonlyMap<string, readonly string[]>;
   /** The secret files of the disks. */
   readonly secrets: readonly string[];
   /** libvirt deletes the state of a TPM together with the domain. */
@@ -27,6 +29,10 @@ type Storage = 'drbd' | 'local' | 'other';
 
 export function defaultPath(name: string): string {
   return `/etc/kemari/${name}.xml`;
+}
+
+export function basesByDisk(chains: readonly Chain[]): Imported['bases'] {
+  return new Map(chains.map(({ disk, bases }) => [attributeAt(disk, 'target', 'dev') ?? '', bases]));
 }
 
 async function storageOf({ source, read_only }: Disk): Promise<Storage> {
@@ -100,14 +106,19 @@ export async function nextSteps({
     ...(modes.length === 0 ? [] : [`disk_mode=${shellWord(modes.join(';'))}`]),
     ...(allowed.qemu_commandline === true ? ['allow_qemu_commandline=true'] : []),
   ];
+  // A blank image has no base.
+  const startsBlank = (name: string) =>
+    disks.some(({ disk, storage }) => disk.name === name && storage === 'local' && !disk.backing);
   const files = new Set([
     vm.firmware,
     vm.kernel,
     vm.initrd,
     ...vm.cdroms.map(({ medium }) => medium),
-    ...bases,
+    ...[...bases].flatMap(([name, paths]) => (startsBlank(name) ? [] : paths)),
   ]);
+  const shortcut = `If libvirt on a cluster node has the VM, kemari adopt ${shellWord(vm.name)} takes the following steps for you. It accepts the options of import.`;
   return [
+    ...(vm.xen ? [] : [shortcut]),
     ...(await Promise.all(disks.map(({ disk, storage }) => adviceFor(disk, storage)))),
     ...(vm.disks.some(({ source, read_only }) => source.kind === 'rbd' && !read_only)
       ? ["Both nodes need the rbd command (ceph-common). Without it, Ceph's lock delays a failover by 30 s."]

@@ -17,7 +17,7 @@ export const limits = {
   tune_poll_ms: 250,
   /** The default of `kemari adopt --timeout`. */
   adopt_ms: 300_000,
-  /** Adopt compares larger files by their size alone. */
+  /** Adopt compares larger files by samples. */
   adopt_digest_bytes: 128 * 1024 * 1024,
   /** The default of `kemari drill --timeout`. It includes the reboot of a fenced server. */
   drill_ms: 900_000,

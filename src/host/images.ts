@@ -178,3 +178,10 @@ export async function baseImages(image: string): Promise<BaseImage[] | undefined
   }
   return bases;
 }
+
+/** The size of a qcow2 image that holds all data of `image` and its bases. Returns undefined if they cannot be read. */
+export async function measureCopy(image: string): Promise<number | undefined> {
+  const args = ['measure', '--force-share', '--output=json', '-f', 'qcow2', '-O', 'qcow2', image];
+  const { failed, stdout } = await execa('qemu-img', args, { reject: false, timeout: limits.action_ms });
+  return failed ? undefined : v.parse(v.object({ required: v.number() }), JSON.parse(stdout)).required;
+}

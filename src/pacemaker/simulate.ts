@@ -20,12 +20,18 @@ export interface Simulation extends TransitionGraph {
  * The only caller of crm_simulate. Its files are in RAM, because it would otherwise flush a copy of the CIB to a disk
  * that may be busy.
  * @param assumed an action that the scheduler should take for successful, as `RESOURCE_ACTION_0@NODE`
+ * @param file a CIB to use instead of the cluster's
  * @throws AgentError if the cluster does not answer
  */
-async function runScheduler(mode: readonly string[], timeout_ms: number, assumed?: string) {
+async function runScheduler(mode: readonly string[], timeout_ms: number, assumed?: string, file?: string) {
   const directory = await mkdtemp('/dev/shm/kemari-scheduler-');
   const files = ['--save-graph', `${directory}/graph`, '--save-output', `${directory}/cib`];
-  const args = ['--live-check', ...mode, '--output-as=xml', ...files];
+  const args = [
+    file === undefined ? '--live-check' : `--xml-file=${file}`,
+    ...mode,
+    '--output-as=xml',
+    ...files,
+  ];
   if (assumed !== undefined) args.push('--op-inject', `${assumed}=0`);
   try {
     const output = parseCib(await tool('crm_simulate', args, limits.cib_bytes, timeout_ms), 'crm_simulate');
@@ -47,8 +53,8 @@ export async function nextTransition(
 }
 
 /** The next transition and its result. */
-export async function simulate(timeout_ms: number, assumed?: string): Promise<Simulation> {
-  const { output, graph } = await runScheduler(['--simulate'], timeout_ms, assumed);
+export async function simulate(timeout_ms: number, assumed?: string, file?: string): Promise<Simulation> {
+  const { output, graph } = await runScheduler(['--simulate'], timeout_ms, assumed, file);
   const outcome = readClusterStatus({ ...output, children: descendants(output, 'revised_cluster_status') });
   return {
     ...graph,

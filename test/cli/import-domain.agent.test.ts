@@ -239,3 +239,16 @@ test.each([
   expect((await run()).stdout).toContain(`:${lineOf(text, '<type')}: pinned machine alias`);
   expect(await readFile(output, 'utf8')).toMatch(/encoding="UTF-8"[^]*büro\.img/);
 });
+
+test('import mentions adopt, and does not ask for the base of a local overlay on the other node', async () => {
+  const { host, run } = await importer('');
+  const base = join(host.folder, 'cloud.img');
+  const image = join(host.folder, 'vda.qcow2');
+  await execa('qemu-img', ['create', '-f', 'raw', base, '1M']);
+  await execa('qemu-img', ['create', '-f', 'qcow2', '-b', base, '-F', 'raw', image]);
+  const domain = domainText('machine-alias').replace('/srv/kemari/vm2.img', image);
+  await writeFile(host.config, domain.replace("type='raw'", "type='qcow2'"));
+  const { stdout } = await run();
+  expect(stdout).toContain('kemari adopt ');
+  expect(stdout).not.toContain(`identical ${base}`);
+});

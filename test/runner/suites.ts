@@ -477,6 +477,7 @@ export const LONG_SUITES: readonly Suite[] = [
       ...['libvirt-daemon', 'libvirt-daemon-driver-qemu', 'libvirt-clients', 'virtinst', 'ovmf'],
       ...TPM,
       ...['debootstrap', 'e2fsprogs', 'fdisk', 'dosfstools', 'mtools', 'openssh-client', 'openssh-server'],
+      ...['dnsmasq-base', 'iptables', 'sudo', 'xorriso'],
     ],
     images: ['guest-libvirt'],
     memory_mib: 3600,

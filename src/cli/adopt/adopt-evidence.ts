@@ -1,4 +1,5 @@
 // Reads what the plan of an adoption needs. Changes nothing.
+import { existsSync } from 'node:fs';
 import { AgentError, quote } from '../../common/error.js';
 import { descendants, find, type Element } from '../../common/xml.js';
 import { readConfigFile } from '../../config/read-config.js';
@@ -17,14 +18,24 @@ import { idOf, pairsOf, parentOf, type Primitive } from '../../pacemaker/resourc
 import { freeSyncPort } from '../../pacemaker/sync-ports.js';
 import { cibConfiguration, clusterStatus, fencersOf, fencingRecords } from '../../pacemaker/tools.js';
 import { resolveForImport, type ImportChoices, type ImportReport } from '../../resolve/resolve-domain.js';
-import { defaultPath } from '../import-steps.js';
+import { basesByDisk, defaultPath } from '../import-steps.js';
 import { filesOf, type AdoptEvidence } from './plan-adopt.js';
+import { describeMismatches } from './probe-machine.js';
 import { formatSaved, readSaved, type Origin, type SavedDefinition } from './saved-definition.js';
 import { refuse, type Session } from './session.js';
 import { commandLine } from './step.js';
 import { digestOf } from './survey-host.js';
 import { dumpDomain, readDomainState } from './virsh.js';
-import { describeVirtualDomain, exclusiveMounts, isUnmanaged, virtualDomains } from './virtual-domain.js';
+import { pathsNeededBy } from './libvirt-needs.js';
+import { describeHooks, describeHotPlugged } from './losses.js';
+import { SHUT_OFF } from './report.js';
+import {
+  describeDroppedSettings,
+  describeVirtualDomain,
+  exclusiveMounts,
+  isUnmanaged,
+  virtualDomains,
+} from './virtual-domain.js';
 
 export interface AdoptRequest extends Pick<
   AdoptEvidence,
@@ -39,6 +50,8 @@ export interface Observation {
   readonly evidence: AdoptEvidence;
   readonly imported: ImportReport;
   readonly origin: Origin;
+  /** What the guest loses, beyond the changes of the import. */
+  readonly losses: readonly string[];
 }
 
 /** @throws AgentError if the domain cannot be imported, or a node does not answer */
@@ -58,7 +71,8 @@ export async function observe(session: Session, request: AdoptRequest): Promise<
   const imported = await resolveForImport(document, choices, hostProbes());
   const { vm } = imported;
   if (!vm) refuse({ reasons: importProblems(imported, name) });
-  const [xml, bases] = [document.toString(), imported.chains.flatMap((one) => one.bases)];
+  const xml = document.toString();
+  const bases = basesByDisk(imported.chains);
   const imports = [...new Set([...saved.origin.imports, digestOf(xml)])];
   const text = formatSaved({ ...saved, origin: { ...saved.origin, imports } });
   const { addresses } = await addressesOf(valuesOf(resource, {}));
@@ -69,7 +83,8 @@ export async function observe(session: Session, request: AdoptRequest): Promise<
     port: port ?? free,
   }));
   const qemu_commandline = choices.allowed.qemu_commandline === true;
-  const candidate = { xml, qemu_commandline, files: filesOf(resource, vm, bases), endpoints };
+  const files = filesOf(resource, vm, [...bases.values()].flat());
+  const candidate = { revision: 2, xml, qemu_commandline, files, endpoints } as const;
   const [reports, fencing, duplicates] = await Promise.all([
     session.survey(nodes, { resource, domain: { name: vm.name, uuid: vm.uuid }, candidate }),
     fencingProblems(cib, status),
@@ -82,16 +97,19 @@ export async function observe(session: Session, request: AdoptRequest): Promise<
       'protocol',
       'a node has sent an incomplete report: install the same release on all nodes',
     );
+  const others = all.filter((report) => report !== own);
+  const isRunning = own.libvirt !== null && own.libvirt.state !== SHUT_OFF;
   const cluster_problems = [
+    ...(isRunning ? whyNoWayBack(saved.xml, name) : []),
     ...(nodes.length < 2 ? ['the cluster has only one node: add a node for the replica'] : []),
     ...configurationProblems(cib, status, resource, session.me, former),
     ...(await otherManagers(cib, resource, vm.name)),
     ...fencing,
+    ...(await describeMismatches(own, others, session.env)),
     ...duplicates.filter(({ kind }) => kind === 'disk').map((one) => one.text),
   ];
   const evidence: AdoptEvidence = {
-    ...{ resource, vm, had_tpm, bases, import_options, chosen, named, cluster_problems, own },
-    others: all.filter((report) => report !== own),
+    ...{ resource, vm, had_tpm, bases, import_options, chosen, named, cluster_problems, own, others },
     saved: { text, digest: digestOf(text), imports },
     config_digest: digestOf(xml),
     exclusive_mounts: exclusiveMounts(cib),
@@ -99,7 +117,12 @@ export async function observe(session: Session, request: AdoptRequest): Promise<
     had_virtual_domain: saved.origin.virtual_domain !== null,
   };
   const warnings = [...imported.warnings, ...duplicates];
-  return { evidence, imported: { ...imported, warnings }, origin: saved.origin };
+  const losses = [
+    ...(isRunning ? await describeHotPlugged(saved.xml) : []),
+    ...(await describeHooks()),
+    ...(former ? describeDroppedSettings(former) : []),
+  ];
+  return { evidence, imported: { ...imported, warnings }, origin: saved.origin, losses };
 }
 
 async function domainNameOf({ parameters }: Primitive): Promise<string | undefined> {
@@ -129,6 +152,16 @@ async function readDefinition(
   const autostarts = (await readDomainState({ name: domain, uuid }))?.autostarts ?? false;
   const virtual_domain = former ? describeVirtualDomain(cib, former) : (saved?.origin.virtual_domain ?? null);
   return { xml, origin: { node: me, autostarts, virtual_domain, imports: saved?.origin.imports ?? [] } };
+}
+
+/** A running guest keeps a deleted file open. libvirt could not start it again if the adoption failed. */
+function whyNoWayBack(xml: string, name: string): string[] {
+  return pathsNeededBy(parseDomain(xml, name).root)
+    .filter((path) => !existsSync(path))
+    .map(
+      (path) =>
+        `libvirt's definition needs ${path}, which this node lacks: restore it, or remove it with virsh edit`,
+    );
 }
 
 function importProblems({ refusals, missingBridges }: ImportReport, name: string): string[] {

@@ -13,16 +13,20 @@ import { cib, clusterStatus } from '../../pacemaker/tools.js';
 import { describeVm } from '../../tune/describe.js';
 import { planTuning } from '../../tune/plan.js';
 import { formatFindings } from '../check-config.js';
-import { formatNotices, resourceOf, safeName, section } from '../import-domain.js';
+import { formatNotices, section } from '../import-domain.js';
 import { parseBridges, parseDrops } from '../import-options.js';
 import { collectTuneEvidence } from '../tune-evidence.js';
 import { observe, type AdoptRequest, type Observation } from './adopt-evidence.js';
+import { UnfinishedReturn, whileChanging, whilePlanning } from './guest-state.js';
+import { resourceToAdopt } from './names.js';
+import { whyNotPlaced } from './placement.js';
 import { planAdoption, type AdoptPlan } from './plan-adopt.js';
 import type { DiskMode } from './plan-disks.js';
 import { returnToLibvirt, type Return } from './release.js';
 import { readSaved, type Origin } from './saved-definition.js';
 import { refuse, Session, type SessionOptions } from './session.js';
-import { describeStep, type Step } from './step.js';
+import { commandLine, describeStep, type Step } from './step.js';
+import { idOfDomain, type DomainId } from './virsh.js';
 
 export interface AdoptOptions extends SessionOptions {
   readonly name: string;
@@ -44,38 +48,67 @@ export async function adopt(options: AdoptOptions, env: Environment): Promise<nu
   const request = requestOf(options, answers, env);
   const { resource } = request;
   const session = await Session.open('adopt', options, env, timeoutOf(options.timeout));
-  const existing = (await clusterStatus()).vms.find(({ id }) => id === resource);
-  let origin = (await readSaved(resource))?.origin;
-  let steps: readonly Step[] = [];
-  if (existing && (!origin || existing.disabled))
-    refuse({
-      reasons: [
-        `${resource} is already a Kemari resource: see kemari status ${resource}, or return it with kemari release ${resource}`,
-      ],
-    });
-  if (existing) session.say(`The resource ${resource} exists, so only the wait for its protection remains.`);
-  else {
-    const first = await requirePlan(session, request, answers);
-    steps = [first.plan.files, first.plan.checks, first.plan.leave, first.plan.create].flat();
-    origin = first.origin;
-    session.say(...describePlan(first, steps, options));
-    if (!options.dry_run) {
-      await session.confirm();
-      await handOver(session, request, answers, first.plan);
-    }
-  }
-  const constraints = origin?.virtual_domain?.constraints ?? [];
+  const start = await whilePlanning(session, resource, () => begin(session, request, answers, options));
+  const { steps, plan } = start;
+  const constraints = start.origin.virtual_domain?.constraints ?? [];
   if (options.dry_run) {
     session.report({ resource, result: 'planned', constraints, gap: null }, steps);
     return 0;
   }
-  // Only the run that the operator has confirmed may undo the adoption.
-  const isProtected = await awaitProtection(session, resource, !existing);
+  const isProtected = await whileChanging(session, resource, start.domain, async () => {
+    if (plan) await handOver(session, request, answers, plan);
+    // Only the run that the operator has confirmed may undo the adoption.
+    return await awaitProtection(session, resource, plan !== undefined);
+  });
   const gap = isProtected ? await describeGap(session, resource) : null;
-  if (!isProtected) session.say(`To return the VM to libvirt instead, run: kemari release ${resource}`);
+  if (!isProtected)
+    session.say(
+      `To return the VM to libvirt instead, run: ${commandLine('kemari', ...session.releaseArguments(resource))}`,
+    );
   session.say(...describeConstraints('Create the constraints again:', constraints));
   session.report({ resource, result: isProtected ? 'protected' : 'unprotected', constraints, gap }, steps);
   return isProtected ? 0 : UNPROTECTED;
+}
+
+interface Start {
+  readonly domain: DomainId;
+  readonly origin: Origin;
+  readonly steps: readonly Step[];
+  /** Absent if the resource exists. */
+  readonly plan?: AdoptPlan;
+}
+
+/** Checks the cluster, shows the plan and asks for the confirmation. Changes nothing. @throws AgentError */
+async function begin(
+  session: Session,
+  request: AdoptRequest,
+  answers: Map<string, DiskMode>,
+  options: AdoptOptions,
+): Promise<Start> {
+  const { resource } = request;
+  const existing = (await clusterStatus()).vms.find(({ id }) => id === resource);
+  if (existing) {
+    const saved = await readSaved(resource);
+    if (!saved || existing.disabled)
+      refuse({
+        reasons: [
+          `${resource} is already a Kemari resource: see kemari status ${resource}, or return it with kemari release ${resource}`,
+        ],
+      });
+    session.say(`The resource ${resource} exists, so only the wait for its protection remains.`);
+    return { domain: idOfDomain(saved.xml), origin: saved.origin, steps: [] };
+  }
+  const first = await requirePlan(session, request, answers);
+  const { plan, origin, evidence } = first;
+  const reasons = await whyNotPlaced({
+    ...{ resource, creation: plan.creation, replaces_virtual_domain: evidence.has_virtual_domain },
+    ...{ node: session.me, peers: evidence.others.map(({ node }) => node) },
+  });
+  if (reasons.length > 0) refuse({ reasons });
+  const steps = [plan.files, plan.checks, plan.leave, plan.create].flat();
+  session.say(...describePlan(first, steps, options));
+  if (!options.dry_run) await session.confirm();
+  return { domain: evidence.vm, origin, steps, plan };
 }
 
 function timeoutOf(seconds: string | undefined): number | undefined {
@@ -90,10 +123,7 @@ function requestOf(
   env: Environment,
 ): AdoptRequest {
   const { name, bridge, drop, qemu_commandline, force } = options;
-  const { resource } = pathsOf(
-    /^[A-Za-z_][\w.-]*$/.test(name) ? name : resourceOf(safeName(name) ?? ''),
-    env,
-  );
+  const { resource } = pathsOf(resourceToAdopt(name), env);
   const values = valuesOf(resource, { disk_mode: options.disk_mode ?? '' });
   return {
     ...{ name, resource },
@@ -115,7 +145,7 @@ async function requirePlan(
   request: AdoptRequest,
   answers: Map<string, DiskMode>,
 ): Promise<Observation & { readonly plan: AdoptPlan }> {
-  const observation = await observe(session, request);
+  const observation = await session.signals.query(() => observe(session, request));
   for (;;) {
     const plan = planAdoption(observation.evidence);
     if (!('reasons' in plan)) return { ...observation, plan };
@@ -136,22 +166,22 @@ async function requirePlan(
 }
 
 function describePlan(
-  { evidence, imported, origin, plan }: Observation & { readonly plan: AdoptPlan },
+  { evidence, imported, origin, losses, plan }: Observation & { readonly plan: AdoptPlan },
   steps: readonly Step[],
   { name, verbose }: AdoptOptions,
 ): string[] {
   const constraints = origin.virtual_domain?.constraints ?? [];
   const modes = [...plan.modes].map(([disk, mode]) => `${disk} is ${mode === 'auto' ? 'shared' : mode}`);
+  const effect = plan.leave.some(({ kind }) => kind === 'shut-down')
+    ? 'The guest reboots once.'
+    : 'The guest is off. It boots under Kemari, or under libvirt if that fails.';
   return [
-    ...section('Warnings:', formatFindings(name, imported.warnings)),
+    ...section('Warnings:', [...formatFindings(name, imported.warnings), ...losses]),
     ...section('Changes:', formatFindings(name, imported.changes)),
     ...section('Notices:', formatNotices(name, imported.notices, verbose)),
     ...section('Disks:', modes),
     ...describeConstraints('These constraints are deleted with the VirtualDomain resource:', constraints),
-    ...section(
-      `These steps protect ${evidence.resource}. A running guest reboots once.`,
-      steps.map(describeStep),
-    ),
+    ...section(`These steps protect ${evidence.resource}. ${effect}`, steps.map(describeStep)),
   ];
 }
 
@@ -179,7 +209,11 @@ async function handOver(
     if (!step) return plan;
     throw new AgentError('refused', `a step is needed again (${describeStep(step)}): repeat the command`);
   };
-  await session.run(confirmed.files);
+  await session.run(confirmed.files).catch(async (error: unknown) => {
+    // A hangup may have ended kemari import or keygen after its work. A repeated step then refuses to replace the file.
+    if (!session.signals.hasHungUp) throw error;
+    await session.run((await requirePlan(session, request, answers)).plan.files);
+  });
   const plan = await after('files');
   await session.run(plan.checks);
   const { create } = await session
@@ -191,13 +225,13 @@ async function handOver(
 
 /** @throws AgentError always */
 async function giveUp(session: Session, resource: string, reason: string, how: Return = {}): Promise<never> {
+  session.signals.interruption.throwIfAborted();
   session.say(`The adoption has failed (${reason}).`, `Returning ${resource} to libvirt.`);
-  const outcome = await returnToLibvirt(session, resource, how).then(
-    () => `libvirt has ${resource} again`,
-    (error: unknown) =>
-      `The return to libvirt failed too (${messageOf(error)}). Continue it with kemari release ${resource}`,
-  );
-  throw new AgentError('refused', `${reason}. ${outcome}`);
+  await returnToLibvirt(session, resource, how).catch((error: unknown) => {
+    const message = `${reason}. The return to libvirt failed too (${messageOf(error)})`;
+    throw new UnfinishedReturn('refused', message, { cause: error });
+  });
+  throw new AgentError('refused', `${reason}. libvirt has ${resource} again`);
 }
 
 /**
@@ -208,9 +242,14 @@ async function awaitProtection(session: Session, resource: string, mayGiveUp: bo
   let [deadline, shown, hasBooted] = [monotonic() + session.timeout_ms, '', false];
   for (;;) {
     await sleep(limits.tick_ms);
-    const { cluster, vms } = await readOverview(session.env, resource);
+    const { cluster, vms } = await session.signals.query(() => readOverview(session.env, resource));
     const { state = 'unknown', reason, next_step, primary } = vms[0]?.protection ?? {};
-    const line = `${resource}: ${state}${reason ? `: ${reason}` : ''}`;
+    const failure =
+      typeof cluster === 'string'
+        ? undefined
+        : failuresOf(cluster, resource).find(({ node }) => node === session.me);
+    const isStarting = mayGiveUp && !hasBooted && state === 'down' && !failure;
+    const line = `${resource}: ${isStarting ? 'waiting for the guest to boot' : [state, reason ?? []].flat().join(': ')}`;
     if (line !== shown) session.say(line);
     if (state === 'protected') return true;
     shown = line;
@@ -218,10 +257,6 @@ async function awaitProtection(session: Session, resource: string, mayGiveUp: bo
     if (state === 'syncing' || (isRunning && !hasBooted)) deadline = monotonic() + session.timeout_ms;
     hasBooted ||= isRunning;
     const isLate = monotonic() >= deadline;
-    const failure =
-      typeof cluster === 'string'
-        ? undefined
-        : failuresOf(cluster, resource).find(({ node }) => node === session.me);
     if (mayGiveUp && !hasBooted && (failure ?? isLate))
       await giveUp(
         session,
@@ -229,8 +264,9 @@ async function awaitProtection(session: Session, resource: string, mayGiveUp: bo
         `Kemari failed to boot the guest: ${failure?.summary ?? reason ?? state}`,
       );
     if (!isLate) continue;
+    const guest = isRunning ? `is running on ${primary}` : state === 'unknown' ? 'may be off' : 'is off';
     session.say(
-      `Kemari has ${resource}, but does not protect it yet. Next step: ${next_step ?? 'kemari status'}`,
+      `Kemari has ${resource}, but does not protect it yet. The guest ${guest}. Next step: ${next_step ?? 'kemari status'}`,
     );
     return false;
   }

@@ -5,20 +5,26 @@ import { readConfigFile } from '../../config/read-config.js';
 import { parseDomain } from '../../domain/read-domain.js';
 import { hostProbes } from '../../host/probes.js';
 import { resolveForImport } from '../../resolve/resolve-domain.js';
+import type { ChangedMedia } from '../../state/changed-media.js';
+import { describeChanges } from './domain-differences.js';
 import { missingInLibvirt } from './libvirt-needs.js';
 import type { Refusal } from './step.js';
 import { dumpDomain } from './virsh.js';
 
+function place(source: Element | undefined): string {
+  return [source, ...(source ? findAll(source, 'host') : [])]
+    .flatMap((one) =>
+      ['file', 'dev', 'path', 'protocol', 'name', 'port'].flatMap((key) => one?.attributes.get(key) ?? []),
+    )
+    .join(' ');
+}
+
 /** Where a resolved domain keeps the guest's state, by the name of the part. Pure. */
 export function storageOf(domain: Element): Map<string, string> {
-  const place = (source: Element | undefined) =>
-    [source, ...(source ? findAll(source, 'host') : [])]
-      .flatMap((one) =>
-        ['file', 'dev', 'path', 'protocol', 'name', 'port'].flatMap((key) => one?.attributes.get(key) ?? []),
-      )
-      .join(' ');
   const disks = findAll(domain, 'devices/disk')
-    .filter((disk) => disk.attributes.get('device') !== 'cdrom' && !find(disk, 'readonly'))
+    .filter(
+      (disk) => !['cdrom', 'floppy'].includes(disk.attributes.get('device') ?? '') && !find(disk, 'readonly'),
+    )
     .map((disk): [string, string] => [
       `disk ${attributeAt(disk, 'target', 'dev') ?? ''}`,
       `${place(find(disk, 'source'))} (${attributeAt(disk, 'driver', 'type') ?? 'raw'})`,
@@ -30,49 +36,99 @@ export function storageOf(domain: Element): Map<string, string> {
   return storage;
 }
 
+/** libvirt would write to storage that differs from Kemari's, or that another VM may have by now. Pure. */
+export function compareStorage(defined: Element, used: Element): string[] {
+  const ours = storageOf(defined);
+  const kemari = storageOf(used);
+  return [
+    ...[...kemari]
+      .filter(([part, place]) => ours.get(part) !== place)
+      .map(([part, place]) => `does not have the ${part} that Kemari uses, ${place}`),
+    ...[...ours]
+      .filter(([part]) => part.startsWith('disk ') && !kemari.has(part))
+      .map(
+        ([part, place]) =>
+          `has the writable ${part}, ${place}, which Kemari no longer uses and another VM may own`,
+      ),
+  ];
+}
+
 async function resolve(xml: string, subject: string) {
   const document = parseDomain(xml, subject);
   const choices = { allowed: { qemu_commandline: true }, bridges: [], drop: [] };
   const { chains } = await resolveForImport(document, choices, hostProbes());
-  return { storage: storageOf(document.root), chains };
+  return { document, chains };
+}
+
+/** Edits the domain, so that its drives have the media that `kemari media` has put there. */
+function applyMedia(domain: Element, media: ChangedMedia): void {
+  for (const drive of findAll(domain, 'devices/disk')) {
+    const change = media[attributeAt(drive, 'target', 'dev') ?? ''];
+    if (change?.replaces !== place(find(drive, 'source'))) continue;
+    find(drive, 'source')?.remove();
+    if (change.medium !== null) drive.addChild('source').setAttribute('file', change.medium);
+  }
+}
+
+/** The VM as Kemari runs it. */
+export interface CurrentVm {
+  readonly config: string;
+  readonly media: ChangedMedia;
+}
+
+export interface DefinitionCheck extends Refusal {
+  readonly name: string;
+  /** How the guest differs under this definition. */
+  readonly changes: readonly string[];
 }
 
 /** @param remedy how to correct the definition */
-async function whyUnusable(xml: string, subject: string, config: string, remedy: string): Promise<string[]> {
+async function compare(
+  xml: string,
+  subject: string,
+  { config, media }: CurrentVm,
+  remedy: string,
+): Promise<Omit<DefinitionCheck, 'name'>> {
   const missing = await missingInLibvirt(parseDomain(xml, subject).root);
   // Without its pool, a volume would also look like another disk.
-  if (missing.length > 0) return missing.map((what) => `${subject} needs ${what}`);
-  const [{ storage, chains }, used] = await Promise.all([
+  if (missing.length > 0) return { reasons: missing.map((what) => `${subject} needs ${what}`), changes: [] };
+  const [{ document, chains }, used] = await Promise.all([
     resolve(xml, subject),
     resolve(await readConfigFile(config), config),
   ]);
-  const reasons = [...used.storage]
-    .filter(([part, place]) => storage.get(part) !== place)
-    .map(([part, place]) => `${subject} does not have the ${part} that Kemari uses, ${place}: ${remedy}`);
+  const reasons = compareStorage(document.root, used.document.root).map(
+    (why) => `${subject} ${why}: ${remedy}`,
+  );
   // The blank image of a replica has no base. libvirt would let the old base show through its holes.
   if (chains.some(({ difference }) => difference))
     reasons.push(`${subject} has a <backingStore> that differs from the image on this node: ${remedy}`);
-  return reasons;
+  reasons.push(...chains.flatMap((chain) => chain.missing ?? []));
+  applyMedia(used.document.root, media);
+  return { reasons, changes: describeChanges(used.document.root, document.root) };
 }
-
-/** The name of a definition, and why libvirt must not use it. */
-export type DefinitionCheck = Refusal & { readonly name: string };
 
 /**
  * Call this only while libvirt does not have the VM.
  * @throws AgentError if a file is unreadable, or libvirt does not answer
  */
-export async function checkDefinition(path: string, config: string): Promise<DefinitionCheck> {
+export async function checkDefinition(path: string, current: CurrentVm): Promise<DefinitionCheck> {
   const xml = await readConfigFile(path);
   const name = find(parseDomain(xml, path).root, 'name')?.text ?? '';
-  const reasons = await whyUnusable(xml, path, config, `correct it, or add --definition ${config}`);
-  if ((await dumpDomain(name)) !== undefined)
-    reasons.push(`libvirt has another domain with the name ${name}: rename it with virsh domrename`);
-  return { name, reasons };
+  const { reasons, changes } = await compare(
+    xml,
+    path,
+    current,
+    `correct it, or add --definition ${current.config}`,
+  );
+  const namesake =
+    (await dumpDomain(name)) === undefined
+      ? []
+      : [`libvirt has another domain with the name ${name}: rename it with virsh domrename`];
+  return { name, reasons: [...reasons, ...namesake], changes };
 }
 
 /** Checks a domain that libvirt already has. @throws AgentError as {@link checkDefinition} does */
-export async function checkDefinedDomain(name: string, config: string): Promise<DefinitionCheck> {
-  const [xml, subject] = [(await dumpDomain(name)) ?? '', `libvirt's domain ${name}`];
-  return { name, reasons: await whyUnusable(xml, subject, config, 'correct it with virsh edit') };
+export async function checkDefinedDomain(name: string, current: CurrentVm): Promise<DefinitionCheck> {
+  const xml = (await dumpDomain(name)) ?? '';
+  return { name, ...(await compare(xml, `libvirt's domain ${name}`, current, 'correct it with virsh edit')) };
 }

@@ -1,6 +1,7 @@
 // Checks that this node has the objects that a libvirt definition refers to. `virsh define` accepts a definition without them,
 // and only `virsh start` fails. Kemari needs none of libvirt's objects, so a node that has run the guest may lack them.
-import { descendants, findAll, parseXml, type Element } from '../../common/xml.js';
+import { existsSync } from 'node:fs';
+import { attributeAt, descendants, findAll, parseXml, type Element } from '../../common/xml.js';
 import { listLinks } from '../../host/links.js';
 import { commandLine } from './step.js';
 import { virsh } from './virsh.js';
@@ -26,10 +27,41 @@ async function listSecrets(): Promise<string[]> {
   return names;
 }
 
+function pciPathOf({ attributes }: Element): string {
+  const hex = (name: string, digits: number) =>
+    Number(attributes.get(name) ?? 0)
+      .toString(16)
+      .padStart(digits, '0');
+  return `/sys/bus/pci/devices/${hex('domain', 4)}:${hex('bus', 2)}:${hex('slot', 2)}.${hex('function', 1)}`;
+}
+
+/** The files and devices without which libvirt does not start the domain. Pure. */
+export function pathsNeededBy(domain: Element): string[] {
+  const sources = [
+    ...findAll(domain, 'devices/disk')
+      .filter((disk) => attributeAt(disk, 'source', 'startupPolicy') !== 'optional')
+      .flatMap((disk) => descendants(disk, 'source')),
+    ...findAll(domain, 'devices/filesystem/source'),
+  ];
+  const programs = ['os/kernel', 'os/initrd', 'os/dtb', 'os/loader', 'os/acpi/table', 'devices/emulator'];
+  const paths = [
+    ...['file', 'dev', 'dir'].flatMap((name) => attributesOf(sources, name)),
+    ...programs.flatMap((path) => findAll(domain, path)).map(({ text }) => text),
+    ...attributesOf(findAll(domain, 'sysinfo/entry'), 'file'),
+    ...['hostdev', 'interface']
+      .flatMap((name) => findAll(domain, `devices/${name}/source/address`))
+      .filter(({ attributes }) => attributes.has('function'))
+      .map(pciPathOf),
+  ];
+  return [...new Set(paths)].filter((path) => path.startsWith('/'));
+}
+
 /** @returns each missing object, with its remedy. @throws AgentError if libvirt does not answer */
 export async function missingInLibvirt(domain: Element): Promise<string[]> {
   const missing: string[] = [];
   const lacks = (what: string, remedy: string) => missing.push(`${what}, which this node lacks: ${remedy}`);
+  for (const path of pathsNeededBy(domain))
+    if (!existsSync(path)) lacks(path, 'restore it, or remove it from that definition');
   const sources = findAll(domain, 'devices/interface/source');
   for (const name of attributesOf(sources, 'network'))
     if (!(await virsh('net-list', '--name')).split('\n').some((row) => row.trim() === name))

@@ -8,6 +8,7 @@ import type { Disk, Vm } from '../../domain/vm.js';
 import { witnessKeyPath } from '../../witness/key.js';
 import { defaultPath } from '../import-steps.js';
 import { planDisks, type DiskEvidence, type DiskMode } from './plan-disks.js';
+import { whyNoSpace, type Demand } from './plan-space.js';
 import { SHUT_OFF, type AdoptReport } from './report.js';
 import { savedPath, type Origin } from './saved-definition.js';
 import { commandLine, runOn, type Refusal, type Step } from './step.js';
@@ -18,8 +19,8 @@ export interface AdoptEvidence extends Omit<DiskEvidence, 'disks'> {
   readonly vm: Vm;
   /** The libvirt domain has a TPM, even if the import drops it. */
   readonly had_tpm: boolean;
-  /** The base images of the disks. */
-  readonly bases: readonly string[];
+  /** The base images of each disk, by target name. */
+  readonly bases: ReadonlyMap<string, readonly string[]>;
   readonly saved: { readonly text: string; readonly digest: string } & Pick<Origin, 'imports'>;
   /** The digest of the imported domain XML. */
   readonly config_digest: string;
@@ -29,7 +30,7 @@ export interface AdoptEvidence extends Omit<DiskEvidence, 'disks'> {
   readonly has_virtual_domain: boolean;
   /** It has one, or an interrupted run has deleted it. */
   readonly had_virtual_domain: boolean;
-  /** What keeps this cluster from running any new VM. */
+  /** The obstacles that no single node reports. */
   readonly cluster_problems: readonly string[];
 }
 
@@ -40,6 +41,8 @@ export interface AdoptPlan {
   readonly checks: readonly Step[];
   readonly leave: readonly Step[];
   readonly create: readonly Step[];
+  /** The arguments of pcs in `create`. */
+  readonly creation: readonly string[];
 }
 
 const pathOf = (source: DiskSource): string[] => (source.kind === 'local' ? [source.path] : []);
@@ -60,8 +63,8 @@ export function planAdoption(
   evidence: AdoptEvidence,
 ): AdoptPlan | (Refusal & { readonly unknown: readonly Disk[] }) {
   const { resource, vm, own, others, import_options } = evidence;
-  const files = planFiles(evidence);
-  const disks = planDisks({ ...evidence, disks: vm.disks }, files.steps);
+  const disks = planDisks({ ...evidence, disks: vm.disks });
+  const files = planFiles(evidence, basesToShare(evidence, disks.modes));
   const reasons = [
     ...evidence.cluster_problems,
     ...[own, ...others].flatMap((report) =>
@@ -69,6 +72,7 @@ export function planAdoption(
     ),
     ...files.reasons,
     ...disks.reasons,
+    ...whyNoSpace([...files.demands, ...disks.demands]),
   ];
   if (reasons.length > 0 || disks.unknown.length > 0) return { reasons, unknown: disks.unknown };
   const parameters = [
@@ -76,6 +80,7 @@ export function planAdoption(
     ...(import_options.includes('--allow-qemu-commandline') ? ['allow_qemu_commandline=true'] : []),
   ];
   const variables = [`OCF_RESOURCE_INSTANCE=${resource}`, ...parameters.map((one) => `OCF_RESKEY_${one}`)];
+  const creation = ['resource', 'create', resource, 'ocf:kemari:vm', ...parameters, 'promotable'];
   return {
     modes: disks.modes,
     files: [...files.steps, ...disks.steps],
@@ -83,10 +88,17 @@ export function planAdoption(
       runOn(node, 'env', 'OCF_CHECK_LEVEL=10', ...variables, 'kemari', 'validate-all'),
     ),
     leave: planLeave(evidence),
-    create: [
-      runOn(own.node, 'pcs', 'resource', 'create', resource, 'ocf:kemari:vm', ...parameters, 'promotable'),
-    ],
+    create: [runOn(own.node, 'pcs', ...creation)],
+    creation,
   };
+}
+
+/** The replica of an overlay has no base, so only a disk that every node opens needs its bases there. */
+function basesToShare({ vm, bases }: AdoptEvidence, modes: AdoptPlan['modes']): string[] {
+  const isOpenedEverywhere = (name: string) =>
+    !vm.disks.some((disk) => disk.name === name && !disk.read_only) ||
+    (modes.has(name) && modes.get(name) !== 'replicated');
+  return [...bases].flatMap(([name, paths]) => (isOpenedEverywhere(name) ? paths : []));
 }
 
 function diskModeParameter(modes: ReadonlyMap<string, DiskMode>): string[] {
@@ -98,8 +110,10 @@ function diskModeParameter(modes: ReadonlyMap<string, DiskMode>): string[] {
 
 const DISCARD = {
   'managed-save': 'has a managed save image: start the guest, so that it resumes',
-  snapshot: 'has snapshots, which libvirt would forget: remove them with virsh snapshot-delete',
-  checkpoint: 'has checkpoints, which libvirt would forget: remove them with virsh checkpoint-delete',
+  snapshot:
+    'has snapshots, which libvirt would forget: remove them with virsh snapshot-delete. Add --metadata to keep their data in the images',
+  checkpoint:
+    'has checkpoints, which libvirt would forget: remove them with virsh checkpoint-delete. Add --metadata if the guest is off',
 } as const;
 
 function whyNotHere({ resource, vm, own }: AdoptEvidence, report: AdoptReport): string[] {
@@ -123,25 +137,24 @@ function whyNotHere({ resource, vm, own }: AdoptEvidence, report: AdoptReport): 
     reasons.push(
       `the replica needs ${vm.memory_mib} MiB of memory, and ${host.available_mib} MiB are available: stop other workloads`,
     );
-  const [ours, theirs] = [own.host.cpu, host.cpu];
-  if (!ours || !theirs) return reasons;
-  const differing = [
-    ...ours.wanted.filter((feature) => !theirs.offered.includes(feature)),
-    ...theirs.wanted.filter((feature) => !ours.offered.includes(feature)),
-  ];
-  if (ours.accelerator !== theirs.accelerator)
-    reasons.push(
-      `QEMU uses ${theirs.accelerator} there, and ${ours.accelerator} on ${own.node}: enable KVM on both`,
-    );
-  else if (differing.length > 0)
-    reasons.push(
-      `the CPU differs from that of ${own.node} in ${differing.join(', ')}: select a model that both run with virsh edit`,
-    );
   return reasons;
 }
 
-function planFiles(evidence: AdoptEvidence): Refusal & { readonly steps: readonly Step[] } {
-  const { resource, vm, bases, saved, config_digest, import_options, own, others } = evidence;
+/** No remedy replaces a file on another node, because other VMs may depend on it. */
+function remedyForDifferent(path: string, node: string, isBase: boolean): string {
+  if (path === syncKeyPath || path === witnessKeyPath(syncKeyPath))
+    return 'all VMs share this key, so find out which one they use, and copy that one with scp -p';
+  const how = isBase
+    ? 'shut this guest down, copy its base to a new path, and point its overlay there with qemu-img rebase -u'
+    : "copy this VM's file to a new name, and use that name in its definition";
+  return `do not replace it, because other VMs on ${node} may depend on it; ${how}`;
+}
+
+function planFiles(
+  evidence: AdoptEvidence,
+  bases: readonly string[],
+): Refusal & { readonly steps: readonly Step[]; readonly demands: readonly Demand[] } {
+  const { resource, vm, saved, config_digest, import_options, own, others } = evidence;
   const [savedFile, config, force] = [
     savedPath(resource),
     defaultPath(resource),
@@ -164,6 +177,7 @@ function planFiles(evidence: AdoptEvidence): Refusal & { readonly steps: readonl
       reasons.push(`only ${holder.node} has the sync key: copy ${syncKeyPath} from there with scp -p`);
     else steps.push(runOn(own.node, 'kemari', 'keygen'));
   }
+  const demands: Demand[] = [];
   const wanted: Record<string, string> = { ...here, [savedFile]: saved.digest, [config]: config_digest };
   for (const { node, host } of [own, ...others])
     for (const path of filesOf(resource, vm, bases)) {
@@ -174,12 +188,15 @@ function planFiles(evidence: AdoptEvidence): Refusal & { readonly steps: readonl
         reasons.push(
           path === config
             ? `${node}: ${path} exists with other contents: move it away, or replace it with --force`
-            : `${node}: ${path} differs from the file on ${own.node}: make the two identical`,
+            : `${node}: ${path} differs from the file on ${own.node}: ${remedyForDifferent(path, node, bases.includes(path))}`,
         );
-      else if (node !== own.node && (differs || (willExist && theirs === undefined)))
+      else if (node !== own.node && (differs || (willExist && theirs === undefined))) {
         steps.push({ node, kind: 'copy', path, replaces: differs });
+        const place = host.places[path];
+        if (place) demands.push({ what: path, node, place, bytes: own.host.places[path]?.bytes ?? 0 });
+      }
     }
-  return { steps, reasons };
+  return { steps, demands, reasons };
 }
 
 function planLeave({

@@ -3,8 +3,8 @@ import { shellWord } from '../../common/shell-word.js';
 import { privateCreationCommand } from '../../config/disk-location.js';
 import { nameOfSource } from '../../domain/disk-source.js';
 import type { Disk } from '../../domain/vm.js';
-import { formatBytes } from '../progress.js';
-import type { AdoptReport, DiskReport, Place } from './report.js';
+import type { Demand } from './plan-space.js';
+import type { AdoptReport, DiskReport } from './report.js';
 import type { Step } from './step.js';
 
 export type DiskMode = 'auto' | 'shared' | 'replicated';
@@ -15,6 +15,8 @@ export interface DiskPlan {
   /** The disks whose mode the operator must give. */
   readonly unknown: readonly Disk[];
   readonly steps: readonly Step[];
+  /** The space that the replicas need. */
+  readonly demands: readonly Demand[];
   readonly reasons: readonly string[];
 }
 
@@ -38,8 +40,7 @@ const NEW_IMAGE_BYTES = 2 ** 20;
 
 const SINGLE_STEPS = 'follow "The single steps" in docs/migrating.md';
 
-/** @param files the steps that install the other files, whose copies need space too */
-export function planDisks(evidence: DiskEvidence, files: readonly Step[]): DiskPlan {
+export function planDisks(evidence: DiskEvidence): DiskPlan {
   const { disks, own, others, chosen, named, exclusive_mounts } = evidence;
   const [modes, unknown, steps, reasons] = [
     new Map<string, DiskMode>(),
@@ -47,18 +48,7 @@ export function planDisks(evidence: DiskEvidence, files: readonly Step[]): DiskP
     [] as Step[],
     [] as string[],
   ];
-  const needed = new Map<string, number>();
-  const reserve = (what: string, node: string, { mount, free_bytes }: Place, more: number) => {
-    const key = `${node} ${mount}`;
-    const bytes = (needed.get(key) ?? 0) + more;
-    needed.set(key, bytes);
-    if (bytes > (free_bytes ?? Infinity))
-      reasons.push(`${what} does not fit on ${node}: free ${formatBytes(bytes)} in ${mount} there`);
-  };
-  for (const step of files.filter((one) => one.kind === 'copy')) {
-    const place = others.find(({ node }) => node === step.node)?.host.places[step.path];
-    if (place) reserve(step.path, step.node, place, own.host.places[step.path]?.bytes ?? 0);
-  }
+  const demands: Demand[] = [];
   for (const name of named)
     if (!disks.some((disk) => disk.name === name && !disk.read_only))
       reasons.push(`--disk-mode names ${name}, which is no writable disk of the VM: remove it`);
@@ -94,8 +84,8 @@ export function planDisks(evidence: DiskEvidence, files: readonly Step[]): DiskP
           if (why !== undefined || mode !== 'replicated') continue;
           if (!peer.found) steps.push(createBlank(disk, found.bytes, peer.node));
           if (peer.found?.is_file === false) continue;
-          const bytes = found.allocated_bytes - (peer.found?.allocated_bytes ?? 0);
-          reserve(`disk ${disk.name}: ${path}`, peer.node, peer, bytes);
+          const bytes = found.copy_bytes - (peer.found?.allocated_bytes ?? 0);
+          demands.push({ what: `disk ${disk.name}: ${path}`, node: peer.node, place: peer, bytes });
         }
       }
     }
@@ -107,7 +97,7 @@ export function planDisks(evidence: DiskEvidence, files: readonly Step[]): DiskP
       `disk ${replicated.join(', ')}: the first MiB is zero, so the disk counts as blank: give it a partition table`,
     );
   if (unknown.length === 0) reasons.push(...others.flatMap((peer) => storesWithData(peer, modes)));
-  return { modes, unknown, steps, reasons };
+  return { modes, unknown, steps, demands, reasons };
 }
 
 /**
@@ -138,7 +128,8 @@ function detectMode(here: DiskReport, found: Found, peers: readonly Peer[]): Dis
 
 function whyNotShared(own: Found, { node, found }: Peer): string | undefined {
   if (!found) return `does not exist on ${node}: attach the shared storage there`;
-  return found.bytes === own.bytes && found.is_blank === own.is_blank
+  // The engine's handshake compares the same identities. It cannot tell two devices without one apart.
+  return found.identity === own.identity && found.bytes === own.bytes && found.is_blank === own.is_blank
     ? undefined
     : `is another disk on ${node}: attach the shared storage there, or use --disk-mode replicated`;
 }
@@ -149,7 +140,7 @@ function whyNoReplica(own: Found, peer: Peer): string | undefined {
   if (!found) return own.is_file ? undefined : `does not exist on ${node}: create ${size} there`;
   if (isSameStorage(own, peer)) return `is the same storage on ${node}: omit --disk-mode`;
   if (!found.is_blank || (found.is_file && found.allocated_bytes > NEW_IMAGE_BYTES))
-    return `has data on ${node}, and adopt overwrites no data: if that is an outdated copy, ${found.is_file ? 'move it away' : 'zero its first MiB'}`;
+    return `has data on ${node}, and adopt overwrites no data: if that is an outdated copy and no other VM uses it, ${found.is_file ? 'move it away' : 'zero its first MiB'}`;
   return found.bytes === own.bytes ? undefined : `has another size on ${node}: replace it with ${size}`;
 }
 

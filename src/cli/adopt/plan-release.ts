@@ -35,6 +35,8 @@ export interface ReleasePlan {
   readonly outdated: readonly { readonly node: string; readonly path: string }[];
 }
 
+const START_REMEDY = 'correct the cause, in the definition with virsh edit if necessary';
+
 export function planRelease(evidence: ReleaseEvidence): ReleasePlan | Refusal {
   const { resource, domain, own, others, configured, definition, origin, tpm } = evidence;
   const all = [...others, own];
@@ -72,7 +74,7 @@ export function planRelease(evidence: ReleaseEvidence): ReleasePlan | Refusal {
     start: [
       ...(typeof definition === 'string' && !own.libvirt ? [here(...VIRSH, 'define', definition)] : []),
       ...(origin?.autostarts && !own.libvirt?.autostarts ? [virsh('autostart')] : []),
-      ...((own.libvirt?.state ?? SHUT_OFF) === SHUT_OFF ? [virsh('start')] : []),
+      ...((own.libvirt?.state ?? SHUT_OFF) === SHUT_OFF ? [{ ...virsh('start'), remedy: START_REMEDY }] : []),
       ...(evidence.has_unmanaged_virtual_domain
         ? [here('pcs', 'resource', 'manage', resource, '--monitor')]
         : []),

@@ -33,7 +33,7 @@ async function survey(line: string, env: Environment): Promise<NodeReport> {
     readDomainState(domain),
     new DurableStore(paths).load(),
     candidate
-      ? surveyHost(node, candidate).then((host) => ({ host }))
+      ? surveyHost(node, resource, candidate, env).then((host) => ({ host }))
       : surveyCopies(paths).then((copies) => ({ copies })),
   ]);
   return { libvirt, is_active, durable: durable ?? null, ...details };

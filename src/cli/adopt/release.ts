@@ -1,8 +1,7 @@
 // `kemari release`
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { resourceOfArgument } from '../../actions/context.js';
-import { AgentError, messageOf, quote } from '../../common/error.js';
+import { AgentError, quote } from '../../common/error.js';
 import { pathsOf, type Environment } from '../../common/paths.js';
 import { readVm } from '../../config/read-config.js';
 import { isBlank, readImage } from '../../config/store-image.js';
@@ -13,13 +12,19 @@ import { warnOfDuplicates } from '../../ownership/duplicates.js';
 import { namesOfNodes } from '../../pacemaker/cib.js';
 import { valuesOf } from '../../pacemaker/parameter-texts.js';
 import { cibConfiguration, clusterStatus } from '../../pacemaker/tools.js';
+import { readChangedMedia } from '../../state/changed-media.js';
+import { section } from '../import-domain.js';
 import { checkDefinedDomain, checkDefinition, type DefinitionCheck } from './definition-check.js';
+import { whileChanging, whilePlanning } from './guest-state.js';
+import { resourceToRelease } from './names.js';
 import { planRelease, type ReleaseEvidence, type ReleasePlan } from './plan-release.js';
+import { SHUT_OFF } from './report.js';
 import { readSaved, savedPath } from './saved-definition.js';
 import { refuse, Session, type SessionOptions } from './session.js';
-import { describeStep } from './step.js';
+import { describeStep, type Step } from './step.js';
+import { describeShutdownLimit, shutdownLimitOf, watchForcedOff } from './stop-limit.js';
 import { lastParameters } from './survey-copies.js';
-import { isUnmanaged, virtualDomains } from './virtual-domain.js';
+import { isUnmanaged, recreationCommands, virtualDomains } from './virtual-domain.js';
 
 export interface ReleaseOptions extends SessionOptions {
   readonly resource: string;
@@ -36,44 +41,93 @@ export interface Return {
   readonly is_undo?: boolean;
 }
 
-type Planned = ReleasePlan & Pick<ReleaseEvidence, 'origin'>;
+interface Planned extends ReleasePlan, Pick<ReleaseEvidence, 'origin' | 'domain'> {
+  /** Kemari's domain XML. */
+  readonly config: string;
+  /** How libvirt's definition differs from it. */
+  readonly changes: readonly string[];
+  readonly is_running: boolean;
+  /** How long Kemari waits for the guest's shutdown, in seconds. Undefined unless Kemari runs the guest. */
+  readonly shutdown_s: number | undefined;
+}
 
 export async function release(options: ReleaseOptions, env: Environment): Promise<number> {
   const session = await Session.open('release', options, env);
-  const resource = resourceOfArgument(options.resource, env);
+  const resource = resourceToRelease(options.resource, env);
   const definition = options.definition === undefined ? undefined : resolve(options.definition);
-  const plan = await readPlan(session, resource, { definition });
-  const steps = [...plan.stop, ...plan.remove, ...plan.start];
-  if (steps.length === 0) session.say(`libvirt already has ${resource} on ${session.me}.`);
-  else {
-    session.say(
-      `These steps return ${resource} to libvirt on ${session.me}. A running guest reboots once.`,
-      ...steps.map((step) => `  ${describeStep(step)}`),
-    );
-    if (!options.dry_run) {
-      await session.confirm();
-      await returnToLibvirt(session, resource, { definition }).catch((error: unknown) => {
-        const message = `${messageOf(error)}. The release is incomplete, and the same command continues it`;
-        throw error instanceof AgentError ? new AgentError(error.code, message, { cause: error }) : error;
-      });
+  const { plan, steps } = await whilePlanning(session, resource, async () => {
+    const found = await readPlan(session, resource, { definition });
+    const all = [...found.stop, ...found.remove, ...found.start];
+    if (all.length === 0) session.say(`libvirt already has ${resource} on ${session.me}.`);
+    else {
+      session.say(...describePlan(found, all, resource, session.me));
+      if (!options.dry_run) await session.confirm();
     }
-  }
+    return { plan: found, steps: all };
+  });
+  const { forced_off } =
+    options.dry_run || steps.length === 0
+      ? { forced_off: false }
+      : await whileChanging(session, resource, plan.domain, () =>
+          returnToLibvirt(session, resource, { definition }),
+        );
   session.report(
-    { resource, result: options.dry_run ? 'planned' : 'released', outdated: plan.outdated },
+    {
+      resource,
+      result: options.dry_run ? 'planned' : 'released',
+      outdated: plan.outdated,
+      changes: plan.changes,
+      forced_off,
+    },
     steps,
   );
   return 0;
 }
 
+function describePlan(plan: Planned, steps: readonly Step[], resource: string, me: string): string[] {
+  const { config, changes, is_running, shutdown_s } = plan;
+  const keep = [
+    ...(changes.some((line) => line.startsWith('interface '))
+      ? ["The guest's IP addresses may not work on another network."]
+      : []),
+    `To keep the settings of ${config}, add --definition ${config}`,
+  ];
+  const effect =
+    shutdown_s !== undefined
+      ? 'The guest reboots once.'
+      : is_running
+        ? 'The guest keeps running.'
+        : 'The guest is off, and boots at the end.';
+  return [
+    ...section(`libvirt's definition changes the guest:`, changes),
+    ...(changes.length > 0 ? keep : []),
+    `These steps return ${resource} to libvirt on ${me}. ${effect}`,
+    ...steps.map((step) => `  ${describeStep(step)}`),
+    ...(shutdown_s === undefined ? [] : [describeShutdownLimit(resource, shutdown_s)]),
+  ];
+}
+
 /** Plans again before each stage, because the stage before it changes the evidence. @throws AgentError */
-export async function returnToLibvirt(session: Session, resource: string, how: Return): Promise<void> {
-  const stages = ['stop', 'remove', 'start'] as const;
-  let plan = await readPlan(session, resource, how);
-  for (const stage of stages) {
+export async function returnToLibvirt(
+  session: Session,
+  resource: string,
+  how: Return,
+): Promise<{ readonly forced_off: boolean }> {
+  const replan = () => session.signals.query(() => readPlan(session, resource, how));
+  const wasForcedOff = watchForcedOff(pathsOf(resource, session.env).log);
+  let forced_off = false;
+  let plan = await replan();
+  for (const stage of ['stop', 'remove', 'start'] as const) {
     if (plan[stage].length === 0) continue;
     await session.run(plan[stage]);
     if (stage === 'start') break;
-    plan = await readPlan(session, resource, how);
+    if (stage === 'stop' && (plan.shutdown_s === 0 || (await wasForcedOff()))) {
+      forced_off = true;
+      session.say(
+        'Warning: Kemari has forced the guest off. Check its file systems and databases after the boot.',
+      );
+    }
+    plan = await replan();
     if (plan.stop.length + plan[stage].length > 0)
       throw new AgentError(
         'unavailable',
@@ -87,12 +141,29 @@ export async function returnToLibvirt(session: Session, resource: string, how: R
       ...plan.outdated.map(({ node, path }) => `  ${node}: ${path}`),
     );
   const former = plan.origin?.virtual_domain;
-  if (former && !virtualDomains(await cibConfiguration()).some(({ id }) => id === resource))
+  if (
+    former &&
+    !virtualDomains(await session.signals.query(cibConfiguration)).some(({ id }) => id === resource)
+  ) {
+    const stale = [...new Set(plan.outdated.map(({ node }) => node))];
+    const ban =
+      stale.length > 0
+        ? ` They keep it off ${stale.join(' and ')}, where it would boot from an outdated copy.`
+        : '';
+    const edits =
+      how.definition === undefined ? '' : ' First put the output of virsh dumpxml into its config file.';
     session.say(
-      'Pacemaker no longer manages the VM. It had this VirtualDomain resource:',
-      `  ${former.command}`,
-      ...former.constraints.map(({ old }) => `  ${old}`),
+      ...section(
+        `Pacemaker no longer manages the VM. These commands create its VirtualDomain resource again.${edits}${ban}`,
+        recreationCommands(resource, former.command, stale),
+      ),
+      ...section(
+        'It had these constraints:',
+        former.constraints.map(({ old }) => old),
+      ),
     );
+  }
+  return { forced_off };
 }
 
 async function readPlan(session: Session, resource: string, how: Return): Promise<Planned> {
@@ -135,9 +206,10 @@ async function readPlan(session: Session, resource: string, how: Return): Promis
     );
   const file = how.definition ?? (saved && savedPath(resource));
   const missing = `${session.me} has no saved definition of ${resource}: add --definition FILE with libvirt's domain XML, or with ${values.config}`;
-  let check: DefinitionCheck = { name: vm.name, reasons: [missing] };
-  if (own.libvirt) check = await checkDefinedDomain(own.libvirt.name, values.config);
-  else if (file !== undefined) check = await checkDefinition(file, values.config);
+  let check: DefinitionCheck = { name: vm.name, reasons: [missing], changes: [] };
+  const current = { config: values.config, media: await readChangedMedia(paths) };
+  if (own.libvirt) check = await checkDefinedDomain(own.libvirt.name, current);
+  else if (file !== undefined) check = await checkDefinition(file, current);
   // Such a VM would boot from the disk as soon as this resource is deleted.
   const reasons = [
     ...check.reasons,
@@ -154,7 +226,14 @@ async function readPlan(session: Session, resource: string, how: Return): Promis
       virtualDomains(cib).some((one) => one.id === resource && isUnmanaged(one)),
   };
   const plan = planRelease(evidence);
-  return 'reasons' in plan ? refuse(plan) : { ...plan, origin: evidence.origin };
+  if ('reasons' in plan) refuse(plan);
+  const is_running = (own.libvirt?.state ?? SHUT_OFF) !== SHUT_OFF;
+  const stops_guest = plan.stop.length > 0 && protection.primary !== null;
+  return {
+    ...{ ...plan, origin: evidence.origin, domain: evidence.domain, config: values.config, is_running },
+    changes: is_running ? [] : check.changes,
+    shutdown_s: stops_guest ? shutdownLimitOf(cib, resource) : undefined,
+  };
 }
 
 /** The import and the export both give the two files the same modification time. */

@@ -7,6 +7,8 @@ const candidate = v.object({
   /** The imported domain XML. */
   xml: v.string(),
   qemu_commandline: v.boolean(),
+  /** Release 0.7.0 lacks this, and cannot read the reply. */
+  revision: v.literal(2),
   /** The files whose digests the report includes. */
   files: v.array(v.string()),
   /** The sync address of each node, with a port that no VM uses. */
@@ -56,6 +58,8 @@ const diskReport = v.object({
       identity: v.nullable(v.string()),
       bytes: v.number(),
       allocated_bytes: v.number(),
+      /** The space that a copy needs. It includes the data of the base images. */
+      copy_bytes: v.number(),
       is_blank: v.boolean(),
     }),
   ),
@@ -66,9 +70,8 @@ const hostReport = v.object({
   /** What the host lacks for the VM. Each message ends with its remedy. */
   problems: v.array(v.string()),
   available_mib: v.nullable(v.number()),
-  cpu: v.nullable(
-    v.object({ accelerator: v.string(), offered: v.array(v.string()), wanted: v.array(v.string()) }),
-  ),
+  /** The engine's description of the machine. Null if `problems` has the reason. */
+  probe: v.nullable(v.string()),
   /** The writable disks with a local path, by target name. */
   disks: v.record(v.string(), diskReport),
   /** The digests of the requested files that exist, by path. */

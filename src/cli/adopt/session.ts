@@ -22,6 +22,7 @@ import { nodeName } from '../../pacemaker/tools.js';
 import { show } from '../progress.js';
 import { parseRemoteShell, type RemoteShell } from '../rsh-option.js';
 import { SHUT_OFF, surveyReply, type NodeReport, type SurveyRequest } from './report.js';
+import { Signals } from './signals.js';
 import { commandOf, describeStep, type Refusal, type Step } from './step.js';
 import { readDomainState } from './virsh.js';
 
@@ -37,9 +38,11 @@ export class Session {
   readonly me: string;
   /** The limit of the wait for a shutdown. */
   readonly timeout_ms: number;
+  readonly signals = new Signals();
   readonly #options: SessionOptions;
   readonly #rsh: RemoteShell;
   #answers: AsyncIterator<string, undefined> | undefined;
+  #awaitsShutdown = false;
 
   private constructor(options: SessionOptions, env: Environment, me: string, timeout_ms: number) {
     [this.#options, this.env, this.me, this.timeout_ms] = [options, env, me, timeout_ms];
@@ -59,27 +62,36 @@ export class Session {
     return new Session(options, env, await nodeName(), timeout_ms);
   }
 
-  /** A terminal that has hung up must not end the command between two steps. */
+  /** The guest was asked to shut down under libvirt, and has not done so yet. */
+  get awaitsShutdown(): boolean {
+    return this.#awaitsShutdown;
+  }
+
+  /** The arguments of a `kemari release` that reaches the nodes as this command does. */
+  releaseArguments(resource: string): string[] {
+    return ['release', resource, ...this.#options.rsh.slice(-1).flatMap((rsh) => ['--rsh', rsh])];
+  }
+
   say(...lines: readonly string[]): void {
-    const text = lines.map((line) => `${printable(line)}\n`).join('');
-    try {
-      writeAll(this.#options.json ? 2 : 1, text);
-    } catch {
-      // The remaining steps matter more than the message.
-    }
+    print(this.#options.json ? 2 : 1, lines.map((line) => `${printable(line)}\n`).join(''));
   }
 
   /** Prints the result, if the operator has asked for JSON. */
   report(result: object, steps: readonly Step[]): void {
     const listed = steps.map((step) => ({ node: step.node, command: commandOf(step) }));
-    if (this.#options.json) writeAll(1, `${JSON.stringify({ ...result, node: this.me, steps: listed })}\n`);
+    if (this.#options.json) print(1, `${JSON.stringify({ ...result, node: this.me, steps: listed })}\n`);
   }
 
   /** @returns undefined if the operator cannot be asked */
   async ask(question: string): Promise<string | undefined> {
     if (this.#options.yes || !isatty(0)) return undefined;
     show(`${printable(question)} `);
-    this.#answers ??= createInterface({ input: process.stdin })[Symbol.asyncIterator]();
+    if (!this.#answers) {
+      const lines = createInterface({ input: process.stdin });
+      // Reading from a terminal that has hung up fails. The steps need no input.
+      lines.on('error', () => undefined);
+      this.#answers = lines[Symbol.asyncIterator]();
+    }
     return (await this.#answers.next()).value?.trim().toLowerCase();
   }
 
@@ -106,7 +118,9 @@ export class Session {
       const line = await relay.ask({ ...request, node }, failure).finally(relay.close);
       const reply = v.safeParse(surveyReply, parseLine(line));
       if (!reply.success)
-        throw failure(`unexpected output "${quote(line)}": make root's login scripts silent there`);
+        throw failure(
+          `unexpected output "${quote(line)}": make root's login scripts silent there, and install the same release on all nodes`,
+        );
       if ('error' in reply.output) throw failure(reply.output.error);
       return { ...reply.output, node };
     };
@@ -116,9 +130,12 @@ export class Session {
   /** @throws AgentError at the first step that fails */
   async run(steps: readonly Step[]): Promise<void> {
     for (const step of steps) {
+      this.signals.interruption.throwIfAborted();
       this.say(`Running on ${describeStep(step)}`);
       await this.#perform(step).catch((error: unknown) => {
-        const message = `a step failed on ${step.node}: ${messageOf(error)}`;
+        this.signals.interruption.throwIfAborted();
+        const remedy = step.remedy === undefined ? '' : `; ${step.remedy}`;
+        const message = `a step failed on ${step.node}: ${messageOf(error)}${remedy}`;
         throw new AgentError('unavailable', message, { cause: error });
       });
     }
@@ -134,7 +151,9 @@ export class Session {
       case 'copy':
         return this.#shell(step.node, await receiveCommand(step.path, step.replaces), step.path);
       case 'shut-down': {
-        const isOff = async () => (await readDomainState(step.domain))?.state === SHUT_OFF;
+        const isOff = async () =>
+          (await this.signals.query(() => readDomainState(step.domain)))?.state === SHUT_OFF;
+        this.#awaitsShutdown = true;
         // The request of an interrupted run may take effect at this moment.
         await this.#shell(step.node, step.command).catch(async (error: unknown) => {
           if (!(await isOff())) throw error;
@@ -147,18 +166,40 @@ export class Session {
             );
           await sleep(limits.tick_ms);
         }
+        this.#awaitsShutdown = false;
       }
     }
   }
 
-  /** The command is the line that the plan has shown, so a shell runs it on the local node too. */
-  async #shell(node: string, command: string, inputFile?: string): Promise<void> {
-    const [program, ...args] = node === this.me ? ['sh', '-c'] : [...this.#rsh, node];
+  /**
+   * The command is the line that the plan has shown, so a shell runs it on the local node too. The umask is fixed,
+   * because libvirt's users must reach the directories that a step creates.
+   */
+  #shell(node: string, command: string, inputFile?: string): Promise<void> {
+    const shell = node === this.me ? ['sh', '-c'] : [...this.#rsh, node];
+    // nohup protects pcs and virsh, whose steps cannot be repeated. Node.js obeys SIGHUP despite nohup.
+    return this.signals.change(() => this.#execute([...shell, `umask 022; ${command}`], inputFile));
+  }
+
+  async #execute(words: readonly string[], inputFile: string | undefined): Promise<void> {
     const input = inputFile === undefined ? ({ stdin: 'ignore' } as const) : { inputFile };
-    const result = await execa(program, [...args, command], { ...input, reject: false });
+    const result = await execa('nohup', words, {
+      ...input,
+      reject: false,
+      cancelSignal: this.signals.interruption,
+    });
     if (!result.failed) return;
     const output = (result.stderr || result.stdout).replace(/^(?:ocf-exit-reason:|kemari: )/, '').trim();
     throw new Error(elide(output || (result.shortMessage ?? ''), limits.message_characters));
+  }
+}
+
+/** A terminal that has hung up must not end the command between two steps. */
+function print(descriptor: number, text: string): void {
+  try {
+    writeAll(descriptor, text);
+  } catch {
+    // The remaining steps matter more than the message.
   }
 }
 

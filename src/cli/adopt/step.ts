@@ -2,7 +2,11 @@
 import { shellWord } from '../../common/shell-word.js';
 import type { DomainId } from './virsh.js';
 
-export type Step = { readonly node: string } & (
+export type Step = {
+  readonly node: string;
+  /** Ends the message if the step fails. */
+  readonly remedy?: string;
+} & (
   | { readonly kind: 'run'; readonly command: string }
   /** Runs the command, and waits until the domain is shut off. */
   | { readonly kind: 'shut-down'; readonly command: string; readonly domain: DomainId }

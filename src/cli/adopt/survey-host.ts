@@ -1,14 +1,14 @@
 // Checks whether this host could run a VM whose files it does not have yet.
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { readFile, stat } from 'node:fs/promises';
+import { open, readFile, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { messageOf, systemCodeOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
+import type { Environment } from '../../common/paths.js';
 import type { StoreName } from '../../common/store-summary.js';
 import { isDevice } from '../../config/device-store.js';
 import { containerOf, locationOf } from '../../config/disk-location.js';
-import { qemuOf } from '../../config/engine-spec.js';
 import { missingOnHost } from '../../config/host-support.js';
 import { summarizeNvram } from '../../config/nvram-file.js';
 import { isBlank } from '../../config/replicated-disks.js';
@@ -20,20 +20,47 @@ import type { Disk, Vm } from '../../domain/vm.js';
 import { swtpmProfileRemedy } from '../../host/apparmor.js';
 import { SWTPM_STATE } from '../../host/convert-tpm.js';
 import { readDiskFacts } from '../../host/disk-facts.js';
+import { measureCopy } from '../../host/images.js';
 import { lacksAddress } from '../../host/local-address.js';
 import { isLocalFileSystem, isOnDrbd, isSharedFileSystem, mountContaining } from '../../host/mounts.js';
 import { hostProbes } from '../../host/probes.js';
-import { queryCpus } from '../../host/qemu.js';
 import { availableMemoryMib, freeBytes } from '../../host/resources.js';
 import { whyCannotConnect } from '../../host/tcp-port.js';
 import { resolveForStart } from '../../resolve/resolve-domain.js';
+import { probeMachine } from './probe-machine.js';
 import type { Candidate, DiskReport, HostReport, Place } from './report.js';
 
 export function digestOf(contents: string | Buffer): string {
   return createHash('sha256').update(contents).digest('hex');
 }
 
-export async function surveyHost(me: string, candidate: Candidate): Promise<HostReport> {
+const SAMPLES = 64;
+const SAMPLE_BYTES = 1 << 20;
+
+/** Reads a large file only at its start, its end and evenly between them. */
+export async function digestOfFile(path: string, bytes: number): Promise<string> {
+  if (bytes <= limits.adopt_digest_bytes) return digestOf(await readFile(path));
+  const hash = createHash('sha256').update(String(bytes));
+  const file = await open(path);
+  try {
+    const sample = Buffer.alloc(SAMPLE_BYTES);
+    for (let index = 0; index < SAMPLES; index++) {
+      const offset = Math.floor(((bytes - SAMPLE_BYTES) / (SAMPLES - 1)) * index);
+      const { bytesRead } = await file.read(sample, 0, SAMPLE_BYTES, offset);
+      hash.update(sample.subarray(0, bytesRead));
+    }
+  } finally {
+    await file.close();
+  }
+  return hash.digest('hex');
+}
+
+export async function surveyHost(
+  me: string,
+  resource: string,
+  candidate: Candidate,
+  env: Environment,
+): Promise<HostReport> {
   const { xml, qemu_commandline, endpoints } = candidate;
   const [name, host] = ['the domain XML', hostProbes()];
   const vm = requireVm(await resolveForStart(parseDomain(xml, name), { qemu_commandline }, host), name);
@@ -48,25 +75,21 @@ export async function surveyHost(me: string, candidate: Candidate): Promise<Host
   for (const path of candidate.files) {
     const found = await statIfPresent(path);
     places[path] = { ...(await surveyPlace(path)), bytes: found?.size ?? 0 };
-    if (!found) continue;
-    const isSmall = found.isFile() && found.size <= limits.adopt_digest_bytes;
-    files[path] = isSmall ? digestOf(await readFile(path)) : `${found.size} bytes`;
+    if (found) files[path] = found.isFile() ? await digestOfFile(path, found.size) : 'no regular file';
   }
-  const [problems, cpu, available_mib, stores] = await Promise.all([
-    Promise.all([
-      missingOnHost(vm, host),
-      vm.tpm ? tpmProblems() : [],
-      ...endpoints.map((end) => endpointProblems(me, end)),
-    ]),
-    // missingOnHost reports an emulator that does not answer.
-    surveyCpu(vm).catch(() => null),
+  const [missing, problems, [probed], available_mib, stores] = await Promise.all([
+    missingOnHost(vm, host),
+    Promise.all([vm.tpm ? tpmProblems() : [], ...endpoints.map((end) => endpointProblems(me, end))]),
+    Promise.allSettled([probeMachine(vm, resource, me, env)]),
     availableMemoryMib(),
     surveyStores(vm),
   ]);
+  // The engine would repeat what the host lacks, without the remedy.
+  const refusal = probed.status === 'rejected' && missing.length === 0 ? [messageOf(probed.reason)] : [];
   return {
-    problems: problems.flat(),
+    problems: [...missing, ...refusal, ...problems.flat()],
     available_mib: available_mib ?? null,
-    cpu,
+    probe: probed.status === 'fulfilled' ? probed.value : null,
     disks,
     files,
     places,
@@ -119,8 +142,11 @@ async function surveyDisk(disk: Disk, path: string): Promise<DiskReport> {
   const { identity, bytes } = await (isPlain
     ? readDiskFacts(locationOf(disk)).catch(container)
     : container());
+  const allocated_bytes = file.blocks * 512;
+  // An overlay or a compressed image holds less than its copy will. The probe reports an unreadable image.
+  const measured = isPlain && disk.format === 'qcow2' ? await measureCopy(path) : undefined;
   const found = {
-    ...{ is_file: file.isFile(), identity, bytes, allocated_bytes: file.blocks * 512 },
+    ...{ is_file: file.isFile(), identity, bytes, allocated_bytes, copy_bytes: measured ?? allocated_bytes },
     is_on_drbd: isDrbdPath(path) || (await isOnDrbd(path)),
     is_blank: isPlain && (await isBlank(disk).catch(() => false)),
   };
@@ -147,22 +173,4 @@ async function endpointProblems(me: string, end: Candidate['endpoints'][number])
   return why === undefined || why === 'ECONNREFUSED'
     ? []
     : [`failed to reach ${node} at ${address}, TCP port ${port} (${why}): check the link and the firewall`];
-}
-
-/** `wanted`: the CPU features that the guest would get on this host. */
-async function surveyCpu(vm: Vm): Promise<HostReport['cpu']> {
-  const { accelerator, maximum, runnable } = await queryCpus(qemuOf(vm), vm.accel === 'auto');
-  const [name = '', ...settings] = vm.cpu.replaceAll('_', '-').split(',');
-  const isNamed = (model: { name: string }) => [name, `${name}-v1`].includes(model.name.replaceAll('_', '-'));
-  const model = name === 'host' ? maximum : runnable.find(isNamed);
-  const offered = [...maximum.features];
-  const isWanted = (feature: string) =>
-    settings.includes(`${feature}=on`) ||
-    (model?.features.has(feature) === true && !settings.includes(`${feature}=off`));
-  // Nested virtualization is always off.
-  return {
-    accelerator,
-    offered,
-    wanted: offered.filter((one) => isWanted(one) && !/^(?:vmx|svm)/.test(one)),
-  };
 }

@@ -2,6 +2,8 @@
 import { existsSync } from 'node:fs';
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
+import { find } from '../../common/xml.js';
+import { parseDomain } from '../../domain/read-domain.js';
 import { findDefinedDomain } from '../../host/libvirt.js';
 import { tool } from '../../pacemaker/tools.js';
 import type { LibvirtDomain } from './report.js';
@@ -12,6 +14,12 @@ export const VIRSH = ['virsh', '-c', 'qemu:///system'] as const;
 export interface DomainId {
   readonly name: string;
   readonly uuid: string;
+}
+
+/** Reads a dump of libvirt. Pure. */
+export function idOfDomain(xml: string): DomainId {
+  const { root } = parseDomain(xml, "libvirt's definition");
+  return { name: find(root, 'name')?.text ?? '', uuid: find(root, 'uuid')?.text ?? '' };
 }
 
 /** virsh takes a number for the id of a running domain, and a leading hyphen for an option. Pure. */
@@ -44,6 +52,11 @@ export async function dumpDomain(name: string): Promise<string | undefined> {
   const uuid = await uuidOf(name);
   if (uuid === undefined) return undefined;
   return `${(await virsh('dumpxml', '--inactive', '--security-info', uuid)).trim()}\n`;
+}
+
+/** The running guest, with its hot-plugged devices. @throws AgentError unavailable */
+export function dumpRunningDomain({ uuid }: DomainId): Promise<string> {
+  return virsh('dumpxml', uuid);
 }
 
 const ATTACHMENTS = ['managed-save', 'snapshot', 'checkpoint'] as const;

@@ -1,5 +1,5 @@
 // Reads a VirtualDomain resource, and translates its constraints as docs/migrating.md describes. Pure.
-import { descendants, type Element } from '../../common/xml.js';
+import { descendants, findAll, type Element } from '../../common/xml.js';
 import { isNo } from '../../pacemaker/cib.js';
 import { parseScore } from '../../pacemaker/resource-settings.js';
 import {
@@ -49,9 +49,75 @@ export function describeVirtualDomain(cib: Element, vm: Primitive): NonNullable<
       old: `member of the group ${idOf(group)}`,
       replacement: `pcs constraint colocation add ${idOf(group)} with Promoted ${id}-clone`,
     });
-  const pairs = [...parameters].map(([name, value]) => `${name}=${value}`);
-  const command = commandLine('pcs', 'resource', 'create', id, 'ocf:heartbeat:VirtualDomain', ...pairs);
+  const meta = metaOf(vm);
+  const settings = [
+    ...wordsOf(parameters),
+    ...operationsOf(vm).flat(),
+    ...(meta.length > 0 ? ['meta', ...meta] : []),
+  ];
+  const command = commandLine('pcs', 'resource', 'create', id, 'ocf:heartbeat:VirtualDomain', ...settings);
   return { command, constraints };
+}
+
+function wordsOf(pairs: ReadonlyMap<string, string>, omitted: readonly string[] = []): string[] {
+  return [...pairs].filter(([name]) => !omitted.includes(name)).map(([name, value]) => `${name}=${value}`);
+}
+
+/** Adopt itself sets `is-managed`, and `enabled` on the monitors. */
+function metaOf({ primitive }: Primitive): string[] {
+  return wordsOf(pairsOf(primitive, 'meta_attributes'), ['is-managed', 'target-role']);
+}
+
+/** The words of pcs for each operation. */
+function operationsOf({ primitive }: Primitive): string[][] {
+  return findAll(primitive, 'operations/op').map((op) => [
+    ...['op', op.attributes.get('name') ?? ''],
+    ...wordsOf(new Map([...op.attributes, ...pairsOf(op)]), ['id', 'name', 'enabled']),
+  ]);
+}
+
+/** The new resource has Kemari's defaults instead of these settings. */
+export function describeDroppedSettings(vm: Primitive): string[] {
+  const { id, primitive, parameters } = vm;
+  const lost = (what: string, words: readonly string[], remedy: string) =>
+    words.length === 0 ? [] : [`${id} loses VirtualDomain's ${what} (${words.join(', ')}): ${remedy}`];
+  const stop = findAll(primitive, 'operations/op').find(
+    ({ attributes }) => attributes.get('name') === 'stop',
+  );
+  const timeout = stop?.attributes.get('timeout') ?? 'SECONDS';
+  const operations = operationsOf(vm).map((words) =>
+    words.filter((word) => !/^(?:op|interval=0s?)$/.test(word)).join(' '),
+  );
+  return [
+    ...lost(
+      'parameters',
+      wordsOf(parameters, ['config', 'hypervisor']),
+      'see "Parameters" in docs/migrating.md',
+    ),
+    ...lost('meta attributes', metaOf(vm), `set those that you still need on ${id}-clone`),
+    ...lost(
+      'operations',
+      operations,
+      `if the guest shuts down slowly, afterwards run ${commandLine('pcs', 'resource', 'update', id, 'op', 'stop', `timeout=${timeout}`)}`,
+    ),
+  ];
+}
+
+/**
+ * The commands that let Pacemaker manage a released guest again. It must not start the guest from an outdated copy,
+ * whatever the old constraints prefer.
+ * @param outdated the nodes that have such a copy
+ */
+export function recreationCommands(id: string, command: string, outdated: readonly string[]): string[] {
+  if (outdated.length === 0) return [command];
+  return [
+    `${command} meta is-managed=false`,
+    // pcs would replace a plain ban when the operator restores a preference for the same node.
+    ...outdated.map((node) =>
+      commandLine('pcs', 'constraint', 'location', id, 'rule', 'score=-INFINITY', '#uname', 'eq', node),
+    ),
+    commandLine('pcs', 'resource', 'manage', id),
+  ];
 }
 
 function describeConstraint(element: Element): string {

@@ -76,7 +76,7 @@ export const adoptCommands: readonly Command[] = [
     name: 'release',
     summary: 'Return a VM to libvirt on this node',
     description:
-      "Move the guest to this node, shut it down, delete the resource and start the guest under libvirt. The command shows its steps and asks once. It refuses unless all nodes prove that this node has the newest disks, UEFI variables and TPM state. It removes Kemari's records of the VM, deletes no disk, and names the copies that are outdated. After an interruption, the same command continues.",
+      "Move the guest to this node, shut it down, delete the resource and start the guest under libvirt. A guest that does not shut down in time is forced off. The command shows its steps and the settings that change, and asks once. It refuses unless all nodes prove that this node has the newest disks, UEFI variables and TPM state. It removes Kemari's records of the VM, deletes no disk, and names the copies that are outdated. After an interruption, the same command continues.",
     kind: 'operator',
     arguments: [{ name: 'resource', required: true, summary: 'Resource to return' }],
     options: [
@@ -90,7 +90,10 @@ export const adoptCommands: readonly Command[] = [
     switches: SWITCHES,
     examples: [
       ['kemari release vm1', 'Run on the node whose libvirt gets the VM'],
-      ['kemari release vm1 --definition vm1.xml', 'Return a VM that kemari adopt has not created'],
+      [
+        'kemari release vm1 --definition /etc/kemari/vm1.xml',
+        'Keep the present settings, such as the bridge',
+      ],
     ],
     codes: [
       [0, 'libvirt has the VM, or the dry run found no obstacle.'],

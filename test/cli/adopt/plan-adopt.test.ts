@@ -6,7 +6,6 @@ import { DISK, domain, linesOf, state, VM } from './reports.js';
 
 const [SAVED, CONFIG, KEY] = ['/etc/kemari/libvirt/vm1.xml', '/etc/kemari/vm1.xml', '/etc/kemari/sync.key'];
 const PREPARED = { [SAVED]: 'saved', [CONFIG]: 'config', [KEY]: 'key' };
-const CPU = { accelerator: 'kvm', offered: ['sse2', 'avx'], wanted: ['sse2', 'avx'] };
 
 function disk(found: Partial<DiskReport['found']>, place: Partial<DiskReport> = {}): DiskReport {
   const image = {
@@ -15,13 +14,20 @@ function disk(found: Partial<DiskReport['found']>, place: Partial<DiskReport> = 
     identity: 'a',
     bytes: 4096,
     allocated_bytes: 1024,
+    copy_bytes: 1024,
     is_blank: false,
   };
   return { mount: '/', is_local: true, free_bytes: 8192, found: found && { ...image, ...found }, ...place };
 }
 
 function report(node: string, host: Partial<HostReport>, rest: Partial<AdoptReport> = {}): AdoptReport {
-  const defaults = { problems: [], available_mib: 1024, cpu: CPU, disks: { vda: disk({}) }, files: PREPARED };
+  const defaults = {
+    problems: [],
+    available_mib: 1024,
+    probe: '{}',
+    disks: { vda: disk({}) },
+    files: PREPARED,
+  };
   return {
     node,
     libvirt: null,
@@ -43,7 +49,14 @@ const disks = (here: DiskReport, there: DiskReport) => ({
 
 function plan(changes: Partial<AdoptEvidence>) {
   return planAdoption({
-    ...{ resource: 'vm1', vm: VM, had_tpm: false, bases: [], import_options: [], config_digest: 'config' },
+    ...{
+      resource: 'vm1',
+      vm: VM,
+      had_tpm: false,
+      bases: new Map(),
+      import_options: [],
+      config_digest: 'config',
+    },
     ...{
       saved: { text: '', digest: 'saved', imports: [] },
       has_virtual_domain: false,
@@ -121,7 +134,7 @@ const withCd = (bytes: number) => {
     '/cd.iso': { mount: '/', is_local: true, free_bytes: 8192, bytes: size },
   });
   return {
-    bases: ['/cd.iso'],
+    vm: { ...VM, kernel: '/cd.iso' },
     ...own({ files: { ...PREPARED, '/cd.iso': 'cd' }, places: places(bytes) }),
     ...other({ disks: { vda: disk(null) }, places: places(0) }),
   };
@@ -129,6 +142,25 @@ const withCd = (bytes: number) => {
 
 test('a disk and a copied image may fill the free space together', () => {
   expect(linesOf(accepted(withCd(7168)).files)).toContain('n2: # receive a copy of /cd.iso');
+});
+
+function withBase(theirs: string | undefined, there: DiskReport) {
+  return {
+    bases: new Map([['vda', ['/base']]]),
+    ...own({ files: { ...PREPARED, '/base': 'base' } }),
+    ...other({ files: { ...PREPARED, ...(theirs && { '/base': theirs }) }, disks: { vda: there } }),
+  };
+}
+
+test.each(['another', undefined])(
+  'the base of a replicated disk is neither compared nor copied (%s)',
+  (theirs) => {
+    expect(linesOf(accepted(withBase(theirs, disk(null))).files).join()).not.toContain('/base');
+  },
+);
+
+test('the base of a shared disk is copied', () => {
+  expect(linesOf(accepted(withBase(undefined, disk({}))).files)).toEqual(['n2: # receive a copy of /base']);
 });
 
 test("a store on the mount of a shared disk is not the peer's own", () => {
@@ -154,8 +186,10 @@ test.each<[string, Partial<AdoptEvidence>]>([
   ['is on DRBD', disks(disk({ is_on_drbd: true }), disk(null))],
   ['mounts on one node at a time', { ...disks(disk({}), disk(null)), exclusive_mounts: ['/'] }],
   ['n2: the replica needs 256 MiB', other({ available_mib: 255 })],
-  ['n2: the CPU differs from that of n1 in avx', other({ cpu: { ...CPU, offered: ['sse2'], wanted: [] } })],
-  ['n2: QEMU uses tcg', other({ cpu: { ...CPU, accelerator: 'tcg' } })],
+  ['does not fit on n2', disks(disk({ copy_bytes: 8193 }), disk(null))],
+  ['is another disk on n2', { ...disks(disk({}), disk({ identity: 'b' })), chosen: () => 'shared' }],
+  ['do not replace it, because other VMs on n2 may depend on it', withBase('another', disk({}))],
+  ['--metadata', { own: report('n1', {}, { libvirt: domain({ attachments: ['checkpoint'] }) }) }],
   ['n2: no bridge', other({ problems: ['no bridge'] })],
   ['n2: libvirt has the domain vm1 there (running)', other({}, { libvirt: domain() })],
   ['n2: Kemari has run vm1 before', other({}, { durable: state(3, 'n2', 'clean') })],

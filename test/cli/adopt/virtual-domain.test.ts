@@ -82,3 +82,13 @@ test('the saved definition is valid XML, and keeps the resource', () => {
   expect(parseSaved(formatSaved(saved))).toEqual(saved);
   expect(parseSaved(XML)).toBeUndefined();
 });
+
+test("the command keeps the operations and meta attributes, but not adopt's own changes", () => {
+  const cib = parseXml(`<cib><primitive id="vm1" type="VirtualDomain">
+    <meta_attributes><nvpair name="is-managed" value="false"/><nvpair name="allow-migrate" value="true"/></meta_attributes>
+    <operations><op id="a" name="stop" timeout="600s"/><op id="b" name="monitor" interval="10s" enabled="false"/></operations>
+  </primitive></cib>`);
+  expect(virtualDomains(cib).map((vm) => describeVirtualDomain(cib, vm).command)).toEqual([
+    'pcs resource create vm1 ocf:heartbeat:VirtualDomain op stop timeout=600s op monitor interval=10s meta allow-migrate=true',
+  ]);
+});

@@ -1,7 +1,9 @@
 // A test cluster whose nodes run libvirtd and reach each other with ssh.
 import { afterAll, beforeEach, expect, onTestFailed } from 'vitest';
 import { writeStory } from '../../chaos/timeline.js';
+import { domainXml, type DiskOptions } from '../../lab/kemari/domain.js';
 import { SYNC_KEY } from '../../lab/kemari/install.js';
+import { openShell } from '../../lab/kemari/shell-session.js';
 import type { Lab } from '../../lab/lab.js';
 import { startLibvirtd } from '../../lab/libvirt.js';
 import type { ExecResult } from '../../lab/place.js';
@@ -69,4 +71,30 @@ export async function owners(lab: Lab): Promise<string[]> {
     if (names.split('\n').includes(RESOURCE)) found.push(node);
   }
   return found;
+}
+
+/** The small guest with a shell, under libvirt's software emulation. */
+export function smallDomain(disk: DiskOptions, devices = ''): string {
+  return domainXml({ disk })
+    .replace("type='kvm'", "type='qemu'")
+    .replace('</cmdline>', ' kemari.shell=1</cmdline>')
+    .replace('</devices>', `${devices}</devices>`);
+}
+
+/** Runs one command in the guest, which must be on br0. */
+export async function inGuest(lab: Lab, command: string): Promise<string> {
+  const session = await openShell(lab);
+  return await session.run(command).finally(() => session.close());
+}
+
+export async function writeOn(
+  lab: Lab,
+  node: string,
+  path: string,
+  text: string,
+  mode = '644',
+): Promise<void> {
+  await lab
+    .node(node)
+    .run(['sh', '-c', 'mkdir -p "${0%/*}" && cat >"$0" && chmod "$1" "$0"', path, mode], { input: text });
 }

@@ -19,6 +19,8 @@ const TPM_DIRECTORY = `/var/lib/libvirt/swtpm/${UUID}/tpm2`;
 const DEFINE_NETWORK = `virsh net-define <(echo "<network><name>lan</name><forward mode='bridge'/><bridge name='br0'/></network>")`;
 const START_POOL =
   'virsh pool-define-as images dir --target /var/lib/libvirt/images && virsh pool-start --build images';
+const SERVE_NBD =
+  'truncate -s 1M /srv/nbd.img && qemu-nbd --fork -t -e 0 -b 127.0.0.1 --image-opts driver=file,locking=off,filename=/srv/nbd.img >/dev/null 2>&1';
 const SLOW = { timeout: 600_000 };
 
 /**
@@ -150,6 +152,8 @@ test(
   async () => {
     const xml = domainXml({ number: 2, disk: { source: 10809 } }).replace("type='kvm'", "type='qemu'");
     await lab.node('n1').run(['sh', '-c', 'cat >/srv/vm2.xml && virsh define /srv/vm2.xml'], { input: xml });
+    expectRefusal(await shell(lab, 'n1', 'kemari adopt vm2 --yes'), /n2: .*127\.0\.0\.1:10809/);
+    for (const node of lab.nodes) await succeed(lab, node, SERVE_NBD);
     expectRefusal(await shell(lab, 'n1', 'kemari adopt vm2 --yes'), 'add --disk-mode vda:shared');
     const { exit_code, stdout } = await shell(
       lab,
@@ -204,6 +208,7 @@ test('release checks the networks, pools and secrets before it moves the guest',
     "<interface type='bridge'><source bridge='br9'/><filterref filter='site'/></interface>",
   ];
   await succeed(lab, 'n2', `sed "s#</devices>#${devices.join('')}&#" ${XML_FILE} >/srv/more.xml`);
+  await succeed(lab, 'n2', 'touch /srv/vdb /srv/vdc');
   const release = 'kemari release vm1 --definition /srv/more.xml';
   expectRefusal(
     await shell(lab, 'n2', `${release} --yes`),

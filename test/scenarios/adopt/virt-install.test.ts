@@ -2,7 +2,7 @@
 // disk, its UEFI variables and its TPM under every owner, and libvirt gets it back on the other node.
 import { beforeAll, describe, expect, test } from 'vitest';
 import type { Lab } from '../../lab/lab.js';
-import { createBootEntry } from '../libvirt/inventory.js';
+import { createBootEntry, readInventory } from '../libvirt/inventory.js';
 import { readBootId, ssh, waitForBoot } from '../libvirt/ssh.js';
 import { DISK, NVRAM, virtInstallCommand } from '../libvirt/virt-install.js';
 import { expectRefusal } from '../operations/disk-commands.js';
@@ -64,9 +64,12 @@ describe.each([
   });
 
   test('is released on the other node with its data', async () => {
-    const { outdated } = JSON.parse(await succeed(lab, second, 'kemari release vm1 --yes --json')) as {
-      outdated: unknown[];
-    };
+    const inventory = await readInventory(lab);
+    // The tutorial gives Kemari's own domain XML to libvirt.
+    const definition = mode === 'shared' ? '' : ' --definition /etc/kemari/vm1.xml';
+    const output = await succeed(lab, second, `kemari release vm1 --yes --json${definition}`);
+    const { outdated, ...rest } = JSON.parse(output) as { outdated: unknown[] };
+    expect(rest).toMatchObject({ changes: [], forced_off: false });
     const paths: unknown[] = [
       ...(mode === 'shared' ? [] : [disk]),
       NVRAM,
@@ -76,6 +79,8 @@ describe.each([
     await succeed(lab, first, `test -s ${disk}`);
     expect(await owners(lab)).toEqual([second]);
     expectRefusal(await shell(lab, second, 'kemari adopt vm1 --dry-run'), `${NVRAM} has data on ${first}`);
+    await waitForBoot(lab, boot_id);
+    expect(await readInventory(lab)).toEqual(inventory);
     await checkAndMark();
   });
 });
