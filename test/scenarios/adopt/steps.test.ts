@@ -287,9 +287,9 @@ test('adopt replaces a VirtualDomain resource, despite an interruption at each s
 });
 
 test('libvirt runs the guest again if Kemari cannot boot it', SLOW, async () => {
-  // This QEMU answers queries, but runs a guest only for libvirt, which passes it a master key.
+  // This QEMU answers queries and probes, but runs a guest only for libvirt, which passes it a master key.
   const wrapper =
-    '#!/bin/sh\ncase $* in *masterKey0*) ;; *-kernel*) echo broken >&2; exit 1 ;; esac\nexec /usr/bin/qemu-system-x86_64 "$@"\n';
+    '#!/bin/sh\ncase $* in *masterKey0* | *-trial*) ;; *-kernel*) echo broken >&2; exit 1 ;; esac\nexec /usr/bin/qemu-system-x86_64 "$@"\n';
   for (const node of lab.nodes)
     await lab.node(node).run(['sh', '-c', `cat >${EMULATOR}; chmod 755 ${EMULATOR}`], { input: wrapper });
   await replaceDomain(
