@@ -9,7 +9,7 @@ use crate::common::shell::{add_to_cmdline, run};
 use crate::common::{eventually, in_guest_lab};
 
 /// Powers off the slot of the first virtio disk.
-const EJECT_DISK: &str = "mkdir -p /sys; mount -t sysfs sys /sys; disk=$(readlink -f /sys/block/vda); \
+const EJECT_DISK: &str = "disk=$(readlink -f /sys/block/vda); \
     for slot in /sys/bus/pci/slots/*; do case $disk in */$(cat $slot/address).0/*) echo 0 >$slot/power;; esac; done";
 
 #[test]

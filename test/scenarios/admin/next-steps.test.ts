@@ -12,7 +12,7 @@ import { WAIT, awaitReason, imageOf, shell } from './boot-steps.js';
 
 const ISO = '/var/lib/drivers.iso';
 const KEY = '/etc/kemari/sync.key';
-const EJECT_DISK = `mkdir -p /sys; mount -t sysfs sys /sys 2>/dev/null; disk=$(readlink -f /sys/block/vda)
+const EJECT_DISK = `disk=$(readlink -f /sys/block/vda)
   for slot in /sys/bus/pci/slots/*; do case $disk in */$(cat $slot/address).0/*) echo 0 >$slot/power;; esac; done`;
 
 let guest: ProtectedGuest;
