@@ -15,6 +15,21 @@ const domainFile = ({ run_dir }: ResourcePaths): string => `${run_dir}/domain.js
 /** The engine lists the differences between the running guest and the configuration that the instance started with. */
 const engineFile = ({ run_dir }: ResourcePaths): string => `${run_dir}/pending.json`;
 
+/** See `editedDomain`. */
+type Edit = string | null | undefined;
+
+interface DomainReads {
+  outstanding: Promise<Edit> | undefined;
+  /** The result of the last completed read. */
+  digest: Edit;
+}
+
+/**
+ * The reads of this process, by run directory. A timeout cannot cancel a read on a hung file system, and each such read blocks
+ * one of libuv's four threads. A repeated read would therefore stall all file access, including the writes of `state.json`.
+ */
+const domainReads = new Map<string, DomainReads>();
+
 /** Records which domain XML the instance started with. */
 export async function recordDomain(paths: ResourcePaths, path: string): Promise<void> {
   const record: v.InferOutput<typeof domainRecord> = { path, sha256: await inTime(digestOf(path)) };
@@ -24,22 +39,38 @@ export async function recordDomain(paths: ResourcePaths, path: string): Promise<
 /**
  * Returns the names of the changed parts, such as "memory" or "parameter tracker". The name "domain XML" means that the file was edited after
  * the instance started. An instance that release 0.1.0 started has no records, so its list is empty.
+ * While the file system of the domain XML hangs, the last result for that file stays in effect.
  */
 export async function pendingChanges(paths: ResourcePaths): Promise<string[]> {
   const parts = (await readRecord(engineFile(paths), v.array(v.string()))) ?? [];
-  const isEdited = (await inTime(editedDomain(paths))) !== undefined;
+  await inTime(editedDomain(paths));
+  const isEdited = readsOf(paths).digest !== undefined;
   const parameters = (await readSettingsRecord(paths.run_dir))?.pending ?? [];
   return [...parts, ...(isEdited ? ['domain XML'] : []), ...parameters.map((name) => `parameter ${name}`)];
 }
 
 /**
  * Returns the digest of the domain XML if it was edited after the instance started, and null if it has become unreadable.
- * Never throws, but waits for as long as the file system hangs.
+ * Never throws, but waits for as long as the file system hangs. Concurrent calls share one read.
  */
-export async function editedDomain(paths: ResourcePaths): Promise<string | null | undefined> {
+export function editedDomain(paths: ResourcePaths): Promise<Edit> {
+  const reads = readsOf(paths);
+  return (reads.outstanding ??= readEdit(paths).then((digest) => {
+    reads.outstanding = undefined;
+    return (reads.digest = digest);
+  }));
+}
+
+async function readEdit(paths: ResourcePaths): Promise<Edit> {
   const domain = await readRecord(domainFile(paths), domainRecord);
   const digest = domain && (await digestOf(domain.path));
   return digest === domain?.sha256 ? undefined : digest;
+}
+
+function readsOf({ run_dir }: ResourcePaths): DomainReads {
+  const reads = domainReads.get(run_dir) ?? { outstanding: undefined, digest: undefined };
+  domainReads.set(run_dir, reads);
+  return reads;
 }
 
 /** Whether the domain XML was edited after the instance started, and is readable. */
