@@ -68,7 +68,7 @@ export function assess(evidence: VmEvidence): Verdict {
     return verdict(
       'unknown',
       `failed to query Pacemaker: ${cluster}`,
-      'run as root, or run: pcs cluster start',
+      'if the cluster is stopped on this node, run: pcs cluster start',
     );
   if (!cluster.vms.some(({ id }) => id === resource))
     return verdict('unknown', `the cluster has no Kemari resource ${resource}`, 'pcs resource config');

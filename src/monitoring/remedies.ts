@@ -38,8 +38,8 @@ const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string) => 
     `make that item on ${node} the same as on the primary, then run: ${restartOn(node, resource)}`,
   'peer-keeps-state': (node, resource) => `if this lasts, run on ${node}: kemari status ${resource}`,
   'peer-memory': (node) => `free memory on ${node}, or lower epoch_mib; the engine retries automatically`,
-  'restore-failed': (node) =>
-    `install the primary's version of QEMU on ${node}; the engine retries automatically`,
+  'restore-failed': (node, resource) =>
+    `read QEMU's error in /var/log/kemari/${resource}.engine.log on ${node}; if the QEMU versions differ, install the primary's version of QEMU on ${node}; if they are equal, correct the cause in that log, or report it as a bug and keep the guest on the primary; the engine retries automatically`,
   'sync-too-slow': () =>
     "reduce the guest's writes, or use a faster sync link (see docs/sizing.md); the engine retries automatically",
   'resync-limited': (_, resource) =>

@@ -300,7 +300,11 @@ const REMEDIES: Record<ReasonCode, readonly [condition: keyof typeof REPORTS, no
     'machine-differs': ['unprotected', ':n2', /^make that item on n2 .* pcs resource clear vm1-clone n2$/],
     'peer-keeps-state': ['unprotected', ':n2', /run on n2: kemari status vm1$/],
     'peer-memory': ['unprotected', ':n2', /^free memory on n2/],
-    'restore-failed': ['unprotected', ':n2', /version of QEMU on n2/],
+    'restore-failed': [
+      'unprotected',
+      ':n2',
+      /vm1\.engine\.log on n2.*version of QEMU on n2; if they are equal/,
+    ],
     'sync-too-slow': ['unprotected', ':n2', /faster sync link/],
     'resync-limited': ['unprotected', ':n2', /pcs resource update vm1 resync_rate=0$/],
     'disk-failing': ['unhealthy', '', /kernel log on n1/],
@@ -392,6 +396,31 @@ test.for<Attributes>([[['frozen']], [['in sync']]])(
     expect(await after('pending')).toBe(found);
   },
 );
+
+test.for([
+  ['has its replica on n2', ['n1', 'n2'], '', false],
+  ['may not run on n3', ['n1'], ban('voter', 'n3'), false],
+  ['had its replica on n3', ['n1', 'n3'], '', true],
+  ['needs n3 for a replica', ['n1'], '', true],
+] as const)('a failed fencing of n3 and a VM that %s', async ([, instances, rest, isReplaced]) => {
+  const n2 = 'online="true"/><node name="n3" online="false" unclean="true"';
+  const published = ['solo', 'waiting'].map((status, at) => ({
+    node: `n${at + 1}`,
+    status,
+    condition: undefined,
+  }));
+  const evidence = evidenceOf('vm1', cluster({ n2, instances, rest }), undefined, published);
+  const found = protectionOf(evidence);
+  const record = { status: 'failed', action: 'reboot', completed: undefined, reason: undefined } as const;
+  const { state, next_step } = await withFailedFencing(evidence, found, () =>
+    Promise.resolve(new Map([['n3', record]])),
+  );
+  expect([state, next_step !== found.next_step]).toEqual(['unprotected', isReplaced]);
+});
+
+test('a failed query of Pacemaker does not tell root to run as root', () => {
+  expect(protection('not connected', []).next_step).toMatch(/^if the cluster is stopped.*pcs cluster start$/);
+});
 
 test("another node's pending changes are shown with its name", () => {
   const published = [
