@@ -47,7 +47,7 @@ export async function collectTuneEvidence(cib: Element): Promise<TuneEvidence> {
   const voters = votersOf(evidence.cmap, nodeNamesById(cib));
   const client = new WitnessClient();
   const searches = evidence.settings.vms.map(
-    async (vm) => [vm.id, await search(client, voters, vm)] as const,
+    async (vm) => [vm.id, await searchWitnesses(client, voters, vm)] as const,
   );
   const agents = ['primitive', 'template']
     .flatMap((type) => descendants(cib, type))
@@ -119,10 +119,11 @@ async function diskWaitOf({
   return { disk_wait: sharedDiskWait(shared), lacks_journal: true };
 }
 
-async function search(
-  client: WitnessClient,
+/** Finds the voters that answer as a witness, and compares the VM's parameter `witness` with the quorum device. Never throws. */
+export async function searchWitnesses(
+  client: Pick<WitnessClient, 'ping'>,
   voters: readonly Voter[],
-  vm: VmSettings,
+  vm: Pick<VmSettings, 'environment'>,
 ): Promise<WitnessSearch> {
   try {
     const values = readParameters(vm.environment);
