@@ -7,7 +7,7 @@ const rate = {
 } as const;
 const ifPrimary = {
   name: 'if-primary',
-  summary: 'Do nothing, and exit with 0, unless this node runs the guest',
+  summary: 'Do nothing, and exit with 0, if another node runs the guest',
 } as const;
 const json = { name: 'json', summary: 'Print one JSON object' } as const;
 
