@@ -60,8 +60,7 @@ export async function doctor({ json }: { readonly json: boolean }, env: Environm
 /** Another user would take every file that only root may read for a fault. */
 const NOT_ROOT: Finding = {
   about: 'host',
-  verdict: 'good',
-  note: true,
+  verdict: 'weak',
   says: 'this host was not checked, because only root may read its files and its instances',
   remedy: 'run kemari doctor as root',
 };

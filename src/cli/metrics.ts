@@ -16,17 +16,19 @@ export interface MetricsOptions {
 
 /** `kemari metrics`: prints, writes or serves the Prometheus metrics. */
 export async function metrics({ listen, output }: MetricsOptions, env: Environment): Promise<number> {
-  let hasWarned = false;
+  const warned = new Set<string>();
+  const warnOnce = (message: string) => {
+    if (!warned.has(message)) writeAll(2, `warning: ${message}\n`);
+    warned.add(message);
+  };
   const collect = async () => {
     const overview = await readOverview(env);
-    if (overview.is_denied) throw clusterDenial();
-    if (!hasWarned && overview.vms.some(({ local }) => local.details.denied)) {
-      hasWarned = true;
-      writeAll(
-        2,
-        'warning: omitting the metrics of the local engines: run kemari metrics as root to get them\n',
-      );
+    if (overview.is_denied) {
+      warnOnce(`omitting all metrics, because ${clusterDenial().message}`);
+      return '';
     }
+    if (overview.vms.some(({ local }) => local.details.denied))
+      warnOnce('omitting the metrics of the local engines: run kemari metrics as root to get them');
     return await formatMetrics(overview);
   };
   if (listen !== undefined && output !== undefined)

@@ -37,32 +37,38 @@ export async function status(options: StatusOptions, env: Environment): Promise<
   const isCheck = options.check || options.wait;
   if (first.is_denied) {
     writeAll(2, `kemari: ${clusterDenial().message}\n`);
+    if (options.json) printJson(first, new Map(), options);
     return isCheck ? exitCode.generic : exitCodeOf['not-permitted'];
   }
   const overview = options.check ? await awaitArming(first, read) : first;
   const hazards = await readHazards(overview);
-  if (options.json) {
-    const listed = overview.vms
-      .filter(
-        ({ is_local, local }) =>
-          is_local || local.details.denied === true || isCheck || options.all || resource !== undefined,
-      )
-      .map((vm) => ({
-        ...vm.local.details,
-        protection: vm.protection,
-        hazards: hazards.get(vm.resource) ?? [],
-      }));
-    writeAll(1, `${JSON.stringify(resource === undefined ? listed : listed[0])}\n`);
-  } else writeAll(1, `${format(overview, hazards, isCheck && !options.verbose, options.verbose)}\n`);
+  const isDenied = overview.vms.some(({ local }) => local.details.denied);
+  if (options.json && isDenied)
+    writeAll(2, 'warning: omitting the local instances: run kemari status as root to see them\n');
+  if (options.json) printJson(overview, hazards, options);
+  else writeAll(1, `${format(overview, hazards, isCheck && !options.verbose, options.verbose)}\n`);
   // A hazard does not pass by itself, so `--wait` alone ignores it.
   if (options.check && [...hazards.values()].some((list) => list.length > 0)) return exitCode.generic;
   if (options.check && unarmed(overview).length > 0) return exitCode.generic;
   if (isCheck)
     return obstacles(overview, resource !== undefined).length === 0 ? exitCode.ok : exitCode.generic;
-  if (overview.vms.some(({ local }) => local.details.denied)) return exitCodeOf['not-permitted'];
-  return overview.vms.some(({ local }) => local.details.phase !== 'none')
-    ? exitCode.ok
-    : exitCode.not_running;
+  if (overview.vms.some(({ local: { details } }) => !details.denied && details.phase !== 'none'))
+    return exitCode.ok;
+  return isDenied ? exitCodeOf['not-permitted'] : exitCode.not_running;
+}
+
+function printJson({ vms }: Overview, hazards: Hazards, { resource, all, check, wait }: StatusOptions): void {
+  const listsAll = all || check || wait || resource !== undefined;
+  const listed = vms
+    .filter(({ is_local, local }) => is_local || local.details.denied === true || listsAll)
+    .map((vm) => ({
+      ...vm.local.details,
+      // Every object has these fields, so an unknown value is null.
+      ...(vm.local.details.denied && { phase: null, failure: null }),
+      protection: vm.protection,
+      hazards: hazards.get(vm.resource) ?? [],
+    }));
+  writeAll(1, `${JSON.stringify(resource === undefined ? listed : listed[0])}\n`);
 }
 
 function timeoutOf({ wait, timeout }: StatusOptions): number {

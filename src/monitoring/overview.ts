@@ -4,7 +4,7 @@ import { messageOf } from '../common/error.js';
 import type { Environment } from '../common/paths.js';
 import { parseCause, type Cause } from '../common/reason-code.js';
 import type { Element } from '../common/xml.js';
-import { isClusterDenied } from '../pacemaker/cluster-access.js';
+import { clusterDenial, isClusterDenied } from '../pacemaker/cluster-access.js';
 import type { ClusterStatus, NodeStatus } from '../pacemaker/cluster-status.js';
 import type { Hazard } from '../pacemaker/hazards.js';
 import { pendingActions, type PendingAction } from '../pacemaker/pending-actions.js';
@@ -133,7 +133,10 @@ export async function readOverview(
   vms.sort((a, b) => (a.resource < b.resource ? -1 : 1));
   const isBlind =
     vms.every(({ local }) => !local.report) && (await queried.then(() => false, isClusterDenied));
-  return { cluster: status, vms, ...(isBlind && { is_denied: true }) };
+  if (!isBlind) return { cluster: status, vms };
+  const next_step = clusterDenial().message;
+  const advised = vms.map((vm) => ({ ...vm, protection: { ...vm.protection, next_step } }));
+  return { cluster: status, vms: advised, is_denied: true };
 }
 
 /** The condition of each node that publishes one. The reason codes cost another query, which a healthy VM does not need. */

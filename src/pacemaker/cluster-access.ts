@@ -15,6 +15,6 @@ export async function isClusterDenied(error: unknown): Promise<boolean> {
 export function clusterDenial(): AgentError {
   return new AgentError(
     'not-permitted',
-    'this user may not query Pacemaker: run the command as root, or as a member of the group haclient who may read the CIB',
+    'this user may not query Pacemaker: run the command as root, or see "Users and environment" in docs/reference/commands.md for read-only access',
   );
 }

@@ -11,13 +11,22 @@ const test = testWith('root');
 
 test('--if-primary leaves the work to another node, without any PATH', async () => {
   const host = await Host.create();
-  const cluster = join(host.folder, 'cluster');
-  await copyFile(join(cluster, 'cib.xml'), join(cluster, 'configuration.xml'));
+  const mockStatus = (script: string) =>
+    writeFile(join(host.folder, 'bin', 'crm_mon'), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+  const printVm = (role: string) =>
+    `echo '<r><clone id="vm1-clone"><resource id="vm1" resource_agent="ocf:kemari:vm" role="Stopped" target_role="${role}"/></clone></r>'`;
   const env = { PATH: '', KEMARI_SYSTEM_PATH: host.env['PATH'] ?? '' };
   const jobs = [`backup vm1 ${host.folder}/backup --if-primary`, 'verify vm1 --if-primary'];
-  for (const job of jobs) {
-    const { code, stderr } = await host.run(job, env);
-    expect([code, stderr]).toEqual([0, expect.stringContaining('no node runs its guest')]);
+  for (const [script, expected, message] of [
+    ['exit 102', 0, 'warning: skipped vm1, because this node does not run it and cannot query the cluster'],
+    [printVm('Stopped'), 0, 'warning: skipped vm1, because it is disabled'],
+    [printVm('Started'), 1, 'kemari: vm1 is enabled, but no node runs its guest'],
+  ] as const) {
+    await mockStatus(script);
+    for (const job of jobs) {
+      const { code, stderr } = await host.run(job, env);
+      expect([code, stderr]).toEqual([expected, expect.stringContaining(message)]);
+    }
   }
   await host.setAttribute('kemari-vm1-disk', 'n2', '2:n2:solo:primary');
   for (const job of jobs) expect(await host.run(job, env)).toMatchObject({ code: 0, stdout: '', stderr: '' });
@@ -76,10 +85,18 @@ test('a user without permission gets a message, and no value', async () => {
   expect(metrics.stderr).toContain('run kemari metrics as root');
   const status = await asNobody('status');
   expect([status.exitCode, status.stdout]).toEqual([4, expect.stringContaining('only root may see')]);
+  const json = await asNobody('status', 'vm1', '--json');
+  const unknown = { resource: 'vm1', denied: true, phase: null, failure: null, hazards: [] };
+  expect(JSON.parse(json.stdout)).toMatchObject(unknown);
+  expect(json.stderr).toContain('run kemari status as root');
 
   await mockStatus('exit 102');
+  expect(JSON.parse((await asNobody('status', 'vm1', '--json')).stdout)).toMatchObject({
+    ...unknown,
+    protection: { state: 'unknown', next_step: expect.stringContaining('as root') as string },
+  });
   for (const [exitCode, ...words] of [
-    [4, 'metrics'],
+    [0, 'metrics'],
     [4, 'status'],
     [1, 'status', '--wait'],
   ] as const)

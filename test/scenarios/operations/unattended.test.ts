@@ -91,19 +91,21 @@ test('a member of haclient sees the cluster, and gets no value for the local eng
   expect(status.stdout).not.toContain('not running');
   expect(status.exit_code).toBe(4);
   const doctor = (await asMember('doctor')).stdout;
-  expect(doctor).toContain('note  host: this host was not checked');
+  expect(doctor).toContain('WEAK  host: this host was not checked');
   expect(doctor).not.toMatch(/sync key|EACCES/);
 });
 
 test('any other user gets a message and no value', async () => {
   for (const [command, exit_code] of [
-    ['metrics', 4],
+    ['metrics', 0],
     ['status', 4],
-    ['status --json', 4],
     ['status --wait', 1],
   ] as const) {
     const result = await asUser('--clear-groups', ...command.split(' '));
     expect(result, command).toMatchObject({ exit_code, stdout: '' });
     expect(result.stderr).toContain('may not query Pacemaker');
   }
+  const json = await asUser('--clear-groups', 'status', 'vm1', '--json');
+  expect(json.exit_code).toBe(4);
+  expect(JSON.parse(json.stdout)).toMatchObject({ phase: null, protection: { state: 'unknown' } });
 });
