@@ -101,6 +101,7 @@ export async function observe(session: Session, request: AdoptRequest): Promise<
   const isRunning = own.libvirt !== null && own.libvirt.state !== SHUT_OFF;
   const cluster_problems = [
     ...(isRunning ? whyNoWayBack(saved.xml, name) : []),
+    ...imported.chains.flatMap((chain) => chain.missing ?? []),
     ...(nodes.length < 2 ? ['the cluster has only one node: add a node for the replica'] : []),
     ...configurationProblems(cib, status, resource, session.me, former),
     ...(await otherManagers(cib, resource, vm.name)),

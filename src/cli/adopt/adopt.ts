@@ -17,7 +17,7 @@ import { formatNotices, section } from '../import-domain.js';
 import { parseBridges, parseDrops } from '../import-options.js';
 import { collectTuneEvidence } from '../tune-evidence.js';
 import { observe, type AdoptRequest, type Observation } from './adopt-evidence.js';
-import { UnfinishedReturn, whileChanging, whilePlanning } from './guest-state.js';
+import { logAfterHangup, UnfinishedReturn, whileChanging, whilePlanningAdoption } from './guest-state.js';
 import { resourceToAdopt } from './names.js';
 import { whyNotPlaced } from './placement.js';
 import { planAdoption, type AdoptPlan } from './plan-adopt.js';
@@ -48,7 +48,9 @@ export async function adopt(options: AdoptOptions, env: Environment): Promise<nu
   const request = requestOf(options, answers, env);
   const { resource } = request;
   const session = await Session.open('adopt', options, env, timeoutOf(options.timeout));
-  const start = await whilePlanning(session, resource, () => begin(session, request, answers, options));
+  const start = await whilePlanningAdoption(session, resource, () =>
+    begin(session, request, answers, options),
+  );
   const { steps, plan } = start;
   const constraints = start.origin.virtual_domain?.constraints ?? [];
   if (options.dry_run) {
@@ -265,9 +267,9 @@ async function awaitProtection(session: Session, resource: string, mayGiveUp: bo
       );
     if (!isLate) continue;
     const guest = isRunning ? `is running on ${primary}` : state === 'unknown' ? 'may be off' : 'is off';
-    session.say(
-      `Kemari has ${resource}, but does not protect it yet. The guest ${guest}. Next step: ${next_step ?? 'kemari status'}`,
-    );
+    const message = `Kemari has ${resource}, but does not protect it yet. The guest ${guest}. Next step: ${next_step ?? 'kemari status'}`;
+    session.say(message);
+    logAfterHangup(session, resource, message);
     return false;
   }
 }

@@ -8,6 +8,7 @@ import { resolveForImport } from '../../resolve/resolve-domain.js';
 import type { ChangedMedia } from '../../state/changed-media.js';
 import { describeChanges } from './domain-differences.js';
 import { missingInLibvirt } from './libvirt-needs.js';
+import type { DefinitionChanges } from './release-advice.js';
 import type { Refusal } from './step.js';
 import { dumpDomain } from './virsh.js';
 
@@ -60,14 +61,21 @@ async function resolve(xml: string, subject: string) {
   return { document, chains };
 }
 
-/** Edits the domain, so that its drives have the media that `kemari media` has put there. */
-function applyMedia(domain: Element, media: ChangedMedia): void {
+/**
+ * Edits the domain, so that its drives have the media that `kemari media` has put there.
+ * @returns the targets of those drives
+ */
+function applyMedia(domain: Element, media: ChangedMedia): string[] {
+  const changed: string[] = [];
   for (const drive of findAll(domain, 'devices/disk')) {
-    const change = media[attributeAt(drive, 'target', 'dev') ?? ''];
+    const target = attributeAt(drive, 'target', 'dev') ?? '';
+    const change = media[target];
     if (change?.replaces !== place(find(drive, 'source'))) continue;
     find(drive, 'source')?.remove();
     if (change.medium !== null) drive.addChild('source').setAttribute('file', change.medium);
+    changed.push(target);
   }
+  return changed;
 }
 
 /** The VM as Kemari runs it. */
@@ -76,10 +84,8 @@ export interface CurrentVm {
   readonly media: ChangedMedia;
 }
 
-export interface DefinitionCheck extends Refusal {
+export interface DefinitionCheck extends Refusal, Pick<DefinitionChanges, 'changes' | 'changed_drives'> {
   readonly name: string;
-  /** How the guest differs under this definition. */
-  readonly changes: readonly string[];
 }
 
 /** @param remedy how to correct the definition */
@@ -91,7 +97,8 @@ async function compare(
 ): Promise<Omit<DefinitionCheck, 'name'>> {
   const missing = await missingInLibvirt(parseDomain(xml, subject).root);
   // Without its pool, a volume would also look like another disk.
-  if (missing.length > 0) return { reasons: missing.map((what) => `${subject} needs ${what}`), changes: [] };
+  if (missing.length > 0)
+    return { reasons: missing.map((what) => `${subject} needs ${what}`), changes: [], changed_drives: [] };
   const [{ document, chains }, used] = await Promise.all([
     resolve(xml, subject),
     resolve(await readConfigFile(config), config),
@@ -103,28 +110,29 @@ async function compare(
   if (chains.some(({ difference }) => difference))
     reasons.push(`${subject} has a <backingStore> that differs from the image on this node: ${remedy}`);
   reasons.push(...chains.flatMap((chain) => chain.missing ?? []));
-  applyMedia(used.document.root, media);
-  return { reasons, changes: describeChanges(used.document.root, document.root) };
+  const changed_drives = applyMedia(used.document.root, media);
+  return { reasons, changed_drives, changes: describeChanges(used.document.root, document.root) };
 }
 
 /**
  * Call this only while libvirt does not have the VM.
+ * @param alternative the file that `--definition` can name instead
  * @throws AgentError if a file is unreadable, or libvirt does not answer
  */
-export async function checkDefinition(path: string, current: CurrentVm): Promise<DefinitionCheck> {
+export async function checkDefinition(
+  path: string,
+  current: CurrentVm,
+  alternative: string | undefined,
+): Promise<DefinitionCheck> {
   const xml = await readConfigFile(path);
   const name = find(parseDomain(xml, path).root, 'name')?.text ?? '';
-  const { reasons, changes } = await compare(
-    xml,
-    path,
-    current,
-    `correct it, or add --definition ${current.config}`,
-  );
+  const remedy = alternative === undefined ? 'correct it' : `correct it, or add --definition ${alternative}`;
+  const check = await compare(xml, path, current, remedy);
   const namesake =
     (await dumpDomain(name)) === undefined
       ? []
       : [`libvirt has another domain with the name ${name}: rename it with virsh domrename`];
-  return { name, reasons: [...reasons, ...namesake], changes };
+  return { ...check, name, reasons: [...check.reasons, ...namesake] };
 }
 
 /** Checks a domain that libvirt already has. @throws AgentError as {@link checkDefinition} does */

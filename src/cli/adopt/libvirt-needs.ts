@@ -35,12 +35,16 @@ function pciPathOf({ attributes }: Element): string {
   return `/sys/bus/pci/devices/${hex('domain', 4)}:${hex('bus', 2)}:${hex('slot', 2)}.${hex('function', 1)}`;
 }
 
-/** The files and devices without which libvirt does not start the domain. Pure. */
+/**
+ * The files and devices without which libvirt does not start the domain. Pure.
+ * Base images are left to the check of the backing chain, because a replica's image has no base.
+ */
 export function pathsNeededBy(domain: Element): string[] {
   const sources = [
     ...findAll(domain, 'devices/disk')
       .filter((disk) => attributeAt(disk, 'source', 'startupPolicy') !== 'optional')
-      .flatMap((disk) => descendants(disk, 'source')),
+      .flatMap((disk) => findAll(disk, 'source'))
+      .flatMap((source) => [source, ...descendants(source, 'source')]),
     ...findAll(domain, 'devices/filesystem/source'),
   ];
   const programs = ['os/kernel', 'os/initrd', 'os/dtb', 'os/loader', 'os/acpi/table', 'devices/emulator'];

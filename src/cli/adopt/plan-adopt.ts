@@ -141,12 +141,19 @@ function whyNotHere({ resource, vm, own }: AdoptEvidence, report: AdoptReport): 
 }
 
 /** No remedy replaces a file on another node, because other VMs may depend on it. */
-function remedyForDifferent(path: string, node: string, isBase: boolean): string {
+function remedyForDifferent(
+  path: string,
+  node: string,
+  bases: readonly string[],
+  secrets: readonly string[],
+): string {
   if (path === syncKeyPath || path === witnessKeyPath(syncKeyPath))
     return 'all VMs share this key, so find out which one they use, and copy that one with scp -p';
-  const how = isBase
-    ? 'shut this guest down, copy its base to a new path, and point its overlay there with qemu-img rebase -u'
-    : "copy this VM's file to a new name, and use that name in its definition";
+  const how = secrets.includes(path)
+    ? 'give this VM a new libvirt secret with virsh secret-define and virsh secret-set-value, and name its UUID in the definition'
+    : bases.includes(path)
+      ? 'shut this guest down, copy its base to a new path, and point its overlay there with qemu-img rebase -u'
+      : "copy this VM's file to a new name, and use that name in its definition";
   return `do not replace it, because other VMs on ${node} may depend on it; ${how}`;
 }
 
@@ -188,7 +195,7 @@ function planFiles(
         reasons.push(
           path === config
             ? `${node}: ${path} exists with other contents: move it away, or replace it with --force`
-            : `${node}: ${path} differs from the file on ${own.node}: ${remedyForDifferent(path, node, bases.includes(path))}`,
+            : `${node}: ${path} differs from the file on ${own.node}: ${remedyForDifferent(path, node, bases, secrets)}`,
         );
       else if (node !== own.node && (differs || (willExist && theirs === undefined))) {
         steps.push({ node, kind: 'copy', path, replaces: differs });

@@ -63,6 +63,11 @@ export function planRelease(evidence: ReleaseEvidence): ReleasePlan | Refusal {
   const bans = (configured?.primary && !configured.disabled ? others : [])
     .toSorted((one, other) => isPrimary(one) - isPrimary(other))
     .map(({ node }) => here('pcs', 'resource', 'ban', clone, node, '--wait'));
+  // A node whose records an interrupted release has removed no longer knows which of its disks were replicated.
+  const copiesOn = ({ copies }: ReleaseReport) =>
+    own.libvirt && copies.records.length === 0
+      ? [...new Set([...copies.paths, ...own.copies.paths])]
+      : copies.paths;
   return {
     stop: must_stop ? [...bans, here('pcs', 'resource', 'disable', clone, '--wait')] : [],
     remove: configured
@@ -84,7 +89,7 @@ export function planRelease(evidence: ReleaseEvidence): ReleasePlan | Refusal {
         .map(({ node, copies }) => runOn(node, 'rm', '-rf', '--one-file-system', ...copies.records)),
     ],
     outdated: has_run
-      ? others.flatMap(({ node, copies }) => copies.paths.map((path) => ({ node, path })))
+      ? others.flatMap((report) => copiesOn(report).map((path) => ({ node: report.node, path })))
       : [],
   };
 }

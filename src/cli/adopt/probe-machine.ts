@@ -96,7 +96,7 @@ export async function describeMismatches(
     if (difference === undefined) continue;
     const remedy = difference.startsWith('accelerator')
       ? 'enable KVM on both nodes'
-      : "for a difference of the CPU, run virsh edit and set mode='host-model', or a model that both nodes run";
+      : "for a difference of the CPU, run virsh edit and set mode='host-model', or a model that both nodes run; otherwise install the same QEMU on both nodes";
     reasons.push(
       `${node} could not hold the replica, because its machine differs (${difference}): ${remedy}`,
     );

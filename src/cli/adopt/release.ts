@@ -15,9 +15,10 @@ import { cibConfiguration, clusterStatus } from '../../pacemaker/tools.js';
 import { readChangedMedia } from '../../state/changed-media.js';
 import { section } from '../import-domain.js';
 import { checkDefinedDomain, checkDefinition, type DefinitionCheck } from './definition-check.js';
-import { whileChanging, whilePlanning } from './guest-state.js';
+import { whileChanging, whilePlanningRelease } from './guest-state.js';
 import { resourceToRelease } from './names.js';
 import { planRelease, type ReleaseEvidence, type ReleasePlan } from './plan-release.js';
+import { describeDefinitionChanges, type DefinitionChanges } from './release-advice.js';
 import { SHUT_OFF } from './report.js';
 import { readSaved, savedPath } from './saved-definition.js';
 import { refuse, Session, type SessionOptions } from './session.js';
@@ -41,11 +42,7 @@ export interface Return {
   readonly is_undo?: boolean;
 }
 
-interface Planned extends ReleasePlan, Pick<ReleaseEvidence, 'origin' | 'domain'> {
-  /** Kemari's domain XML. */
-  readonly config: string;
-  /** How libvirt's definition differs from it. */
-  readonly changes: readonly string[];
+interface Planned extends ReleasePlan, DefinitionChanges, Pick<ReleaseEvidence, 'origin' | 'domain'> {
   readonly is_running: boolean;
   /** How long Kemari waits for the guest's shutdown, in seconds. Undefined unless Kemari runs the guest. */
   readonly shutdown_s: number | undefined;
@@ -55,7 +52,7 @@ export async function release(options: ReleaseOptions, env: Environment): Promis
   const session = await Session.open('release', options, env);
   const resource = resourceToRelease(options.resource, env);
   const definition = options.definition === undefined ? undefined : resolve(options.definition);
-  const { plan, steps } = await whilePlanning(session, resource, async () => {
+  const { plan, steps } = await whilePlanningRelease(session, resource, async () => {
     const found = await readPlan(session, resource, { definition });
     const all = [...found.stop, ...found.remove, ...found.start];
     if (all.length === 0) session.say(`libvirt already has ${resource} on ${session.me}.`);
@@ -85,13 +82,7 @@ export async function release(options: ReleaseOptions, env: Environment): Promis
 }
 
 function describePlan(plan: Planned, steps: readonly Step[], resource: string, me: string): string[] {
-  const { config, changes, is_running, shutdown_s } = plan;
-  const keep = [
-    ...(changes.some((line) => line.startsWith('interface '))
-      ? ["The guest's IP addresses may not work on another network."]
-      : []),
-    `To keep the settings of ${config}, add --definition ${config}`,
-  ];
+  const { is_running, shutdown_s } = plan;
   const effect =
     shutdown_s !== undefined
       ? 'The guest reboots once.'
@@ -99,8 +90,7 @@ function describePlan(plan: Planned, steps: readonly Step[], resource: string, m
         ? 'The guest keeps running.'
         : 'The guest is off, and boots at the end.';
   return [
-    ...section(`libvirt's definition changes the guest:`, changes),
-    ...(changes.length > 0 ? keep : []),
+    ...describeDefinitionChanges(plan),
     `These steps return ${resource} to libvirt on ${me}. ${effect}`,
     ...steps.map((step) => `  ${describeStep(step)}`),
     ...(shutdown_s === undefined ? [] : [describeShutdownLimit(resource, shutdown_s)]),
@@ -150,12 +140,10 @@ export async function returnToLibvirt(
       stale.length > 0
         ? ` They keep it off ${stale.join(' and ')}, where it would boot from an outdated copy.`
         : '';
-    const edits =
-      how.definition === undefined ? '' : ' First put the output of virsh dumpxml into its config file.';
     session.say(
       ...section(
-        `Pacemaker no longer manages the VM. These commands create its VirtualDomain resource again.${edits}${ban}`,
-        recreationCommands(resource, former.command, stale),
+        `Pacemaker no longer manages the VM. These commands create its VirtualDomain resource again.${ban}`,
+        recreationCommands(resource, plan.domain, former.command, stale),
       ),
       ...section(
         'It had these constraints:',
@@ -206,10 +194,11 @@ async function readPlan(session: Session, resource: string, how: Return): Promis
     );
   const file = how.definition ?? (saved && savedPath(resource));
   const missing = `${session.me} has no saved definition of ${resource}: add --definition FILE with libvirt's domain XML, or with ${values.config}`;
-  let check: DefinitionCheck = { name: vm.name, reasons: [missing], changes: [] };
+  let check: DefinitionCheck = { name: vm.name, reasons: [missing], changes: [], changed_drives: [] };
+  const alternative = how.definition === undefined && !own.libvirt ? values.config : undefined;
   const current = { config: values.config, media: await readChangedMedia(paths) };
   if (own.libvirt) check = await checkDefinedDomain(own.libvirt.name, current);
-  else if (file !== undefined) check = await checkDefinition(file, current);
+  else if (file !== undefined) check = await checkDefinition(file, current, alternative);
   // Such a VM would boot from the disk as soon as this resource is deleted.
   const reasons = [
     ...check.reasons,
@@ -230,7 +219,8 @@ async function readPlan(session: Session, resource: string, how: Return): Promis
   const is_running = (own.libvirt?.state ?? SHUT_OFF) !== SHUT_OFF;
   const stops_guest = plan.stop.length > 0 && protection.primary !== null;
   return {
-    ...{ ...plan, origin: evidence.origin, domain: evidence.domain, config: values.config, is_running },
+    ...{ ...plan, origin: evidence.origin, domain: evidence.domain, is_running },
+    ...{ changed_drives: check.changed_drives, file: own.libvirt ? undefined : file, alternative },
     changes: is_running ? [] : check.changes,
     shutdown_s: stops_guest ? shutdownLimitOf(cib, resource) : undefined,
   };

@@ -59,12 +59,18 @@ export class Session {
     if (!options.yes && !options.dry_run && !isatty(0))
       throw new AgentError('refused', 'standard input is not a terminal: confirm with --yes');
     requireRoot(command);
+    // Other users must reach the directories that the command creates. Keys and secrets have explicit modes.
+    process.umask(0o022);
     return new Session(options, env, await nodeName(), timeout_ms);
   }
 
   /** The guest was asked to shut down under libvirt, and has not done so yet. */
   get awaitsShutdown(): boolean {
     return this.#awaitsShutdown;
+  }
+
+  get isDryRun(): boolean {
+    return this.#options.dry_run;
   }
 
   /** The arguments of a `kemari release` that reaches the nodes as this command does. */
@@ -172,8 +178,8 @@ export class Session {
   }
 
   /**
-   * The command is the line that the plan has shown, so a shell runs it on the local node too. The umask is fixed,
-   * because libvirt's users must reach the directories that a step creates.
+   * The command is the line that the plan has shown, so a shell runs it on the local node too. A remote shell
+   * does not inherit the session's umask.
    */
   #shell(node: string, command: string, inputFile?: string): Promise<void> {
     const shell = node === this.me ? ['sh', '-c'] : [...this.#rsh, node];

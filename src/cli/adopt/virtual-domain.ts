@@ -12,6 +12,7 @@ import {
 } from '../../pacemaker/resources.js';
 import type { Origin } from './saved-definition.js';
 import { commandLine } from './step.js';
+import { referenceTo, VIRSH, type DomainId } from './virsh.js';
 
 /**
  * The distance between two node preferences. It is above the promotion scores, so that the guest moves. The scores stay
@@ -103,14 +104,36 @@ export function describeDroppedSettings(vm: Primitive): string[] {
   ];
 }
 
+/** The parameter `config` in a saved command, as a shell word. */
+function configOf(command: string): string {
+  const word = / (config=\S+|'config=(?:'\\''|[^'])*')/.exec(command)?.[1];
+  return word?.replace('config=', '') ?? 'CONFIG_FILE';
+}
+
 /**
  * The commands that let Pacemaker manage a released guest again. It must not start the guest from an outdated copy,
- * whatever the old constraints prefer.
+ * whatever the old constraints prefer. The old config file may name a disk that has moved, or that another VM now has.
+ * @param saved the command that adopt has saved. The resource may have been renamed since.
  * @param outdated the nodes that have such a copy
  */
-export function recreationCommands(id: string, command: string, outdated: readonly string[]): string[] {
-  if (outdated.length === 0) return [command];
+export function recreationCommands(
+  id: string,
+  domain: DomainId,
+  saved: string,
+  outdated: readonly string[],
+): string[] {
+  const config = configOf(saved);
+  const dump = commandLine(...VIRSH, 'dumpxml', '--inactive', '--security-info', referenceTo(domain));
+  const update = [
+    `(umask 077; ${dump} >${config})`,
+    `# Copy ${config} to each node that has its own copy of that file.`,
+  ];
+  const command = saved.replace(/^pcs resource create \S+/, () =>
+    commandLine('pcs', 'resource', 'create', id),
+  );
+  if (outdated.length === 0) return [...update, command];
   return [
+    ...update,
     `${command} meta is-managed=false`,
     // pcs would replace a plain ban when the operator restores a preference for the same node.
     ...outdated.map((node) =>

@@ -35,3 +35,8 @@ test('libvirt needs the media, the boot files and the devices that the import ha
     '/sys/bus/pci/devices/0000:3b:00.1',
   ]);
 });
+
+test('a base image is left to the check of the backing chain', () => {
+  const overlay = `<disk><source file='/overlay'/><backingStore><source file='/base'/></backingStore></disk>`;
+  expect(pathsNeededBy(withDevices(overlay))).toEqual([DISK, '/overlay', GUEST_KERNEL, GUEST_INITRD]);
+});

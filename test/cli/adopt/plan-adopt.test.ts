@@ -219,3 +219,12 @@ test('a repeated command replaces the domain XML of its earlier run', () => {
 test.each(['101', '-x'])('virsh gets the UUID of the domain %s', (name) => {
   expect(referenceTo({ name, uuid: VM.uuid })).toBe(VM.uuid);
 });
+
+test('a secret that differs is replaced by a new libvirt secret', () => {
+  const secret = '/etc/kemari/secrets/key';
+  const vm = { ...VM, disks: VM.disks.map((one) => ({ ...one, encryption: { secret } })) };
+  const files = (digest: string) => ({ files: { ...PREPARED, [secret]: digest } });
+  expect(plan({ vm, ...own(files('ours')), ...other(files('theirs')) })).toMatchObject({
+    reasons: [expect.stringMatching(/secrets\/key differs.*virsh secret-define/)],
+  });
+});

@@ -88,6 +88,13 @@ test('a repeated command continues after it has removed the records of the other
   expect(steps({ ...changes, configured: undefined, tpm: 'superseded' })).toEqual([remove('n1')]);
 });
 
+test('the copy of a node whose records are removed is still outdated', () => {
+  const changes = { ...own({ libvirt: domain() }), ...other({ durable: null }, { records: [], paths: [] }) };
+  expect(plan({ ...changes, configured: undefined })).toMatchObject({
+    outdated: [{ node: 'n2', path: DISK }],
+  });
+});
+
 test('a VM that Kemari has not run keeps its TPM state, and has no outdated copy', () => {
   const changes = { ...own({ durable: null }), ...other({ durable: null }), tpm: 'unexported' } as const;
   expect(steps(changes).join()).not.toContain('export-tpm');

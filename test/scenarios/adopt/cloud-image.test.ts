@@ -123,15 +123,19 @@ describe('a cloud image', { timeout: 600_000 }, () => {
     expect(plan).not.toContain(`copy of ${BASE}`);
   });
 
-  test('is adopted through sudo, although the terminal hangs up during each step', async () => {
+  test('is adopted through sudo and with umask 077, although the terminal hangs up during each step', async () => {
     await lab.node('n2').run(['bash', '-ec', ADD_ADMIN]);
     await writeOn(lab, 'n1', '/usr/local/bin/ssh-sudo', SUDO_SHELL, '755');
     const adopt = 'kemari adopt vm1 --bridge br0 --yes --rsh /usr/local/bin/ssh-sudo';
-    expect(await succeed(lab, 'n1', `bash /srv/signal-at HUP '^Running|^vm1: [ws]' ${adopt}`)).toContain(
-      'vm1: protected',
-    );
+    expect(
+      await succeed(lab, 'n1', `umask 077; bash /srv/signal-at HUP '^Running|^vm1: [ws]' ${adopt}`),
+    ).toContain('vm1: protected');
     expect(await guest.protected()).toBe('n1');
     expect(await owners(lab)).toEqual(['kemari']);
+    for (const node of lab.nodes)
+      expect(await succeed(lab, node, `stat -c %a /etc/kemari/{libvirt,sync.key} ${SAVED}`)).toBe(
+        '755\n600\n600',
+      );
     expect(await inGuest(lab, READ_DISKS)).toBe('under-libvirt\nbase');
     expect(await inGuest(lab, `${write('under-kemari')}; ${readSeed}`)).toBe('cidata');
     expect(await succeed(lab, 'n2', `sha256sum ${BASE}`)).toBe(checksum);

@@ -162,8 +162,9 @@ describe('release', { timeout: 600_000 }, () => {
     expect.soft(await succeed(lab, 'n2', 'stat -c %a /var/lib/libvirt/swtpm{,/*}')).toBe('711\n711');
 
     const id = await virsh(lab.node('n2'), 'domid', 'vm1');
-    const commands = [...output.matchAll(/^ {2}(pcs .*)$/gm)].map(([, command]) => command);
-    expect.soft(commands[0]).toMatch(/op stop (?:interval=0s )?timeout=600s/);
+    const commands = [...output.matchAll(/^ {2}(pcs .*|\(umask .*)$/gm)].map(([, command]) => command);
+    expect.soft(commands[0]).toContain(`dumpxml --inactive --security-info vm1 >${XML_FILE}`);
+    expect.soft(commands[1]).toMatch(/op stop (?:interval=0s )?timeout=600s/);
     await succeed(lab, 'n2', [...commands, prefer, 'crm_resource --wait --timeout 60s'].join(' && '));
     expect(await succeed(lab, 'n2', 'crm_resource --locate --quiet --resource web')).toBe('n2');
     expect(await virsh(lab.node('n2'), 'domid', 'vm1')).toBe(id);
