@@ -11,10 +11,11 @@ import { readOverview } from '../../monitoring/overview.js';
 import { warnOfDuplicates } from '../../ownership/duplicates.js';
 import { namesOfNodes } from '../../pacemaker/cib.js';
 import { valuesOf } from '../../pacemaker/parameter-texts.js';
-import { cibConfiguration, clusterStatus } from '../../pacemaker/tools.js';
+import { cib as wholeCib, cibConfiguration, clusterStatus } from '../../pacemaker/tools.js';
 import { readChangedMedia } from '../../state/changed-media.js';
 import { section } from '../import-domain.js';
 import { checkDefinedDomain, checkDefinition, type DefinitionCheck } from './definition-check.js';
+import { planFailCountRemoval } from './fail-counts.js';
 import { whileChanging, whilePlanningRelease } from './guest-state.js';
 import { resourceToRelease } from './names.js';
 import { planRelease, type ReleaseEvidence, type ReleasePlan } from './plan-release.js';
@@ -124,6 +125,7 @@ export async function returnToLibvirt(
         `Pacemaker has not stopped and deleted ${resource}: see pcs status`,
       );
   }
+  await session.run(planFailCountRemoval(await session.signals.query(wholeCib), resource, session.me));
   session.say(`${resource} runs under libvirt on ${session.me}.`);
   if (plan.outdated.length > 0)
     session.say(
