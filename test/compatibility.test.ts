@@ -234,6 +234,7 @@ test('the node attributes and the fencing constraint keep their names', () => {
     old_primary: 'kemari-old-primary-vm1',
     network: 'kemari-network-vm1',
     outdated: 'kemari-outdated-vm1',
+    pending: 'kemari-pending-vm1',
     protection: 'kemari-protection-vm1',
     replaced: 'kemari-replaced-vm1',
     settings: 'kemari-settings-vm1',

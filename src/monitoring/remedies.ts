@@ -12,7 +12,7 @@ const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string) => 
   'foreign-disk': (node, resource) =>
     `check the disk paths on both nodes; if they are right, run on ${node}: kemari invalidate ${resource}`,
   'newer-disk': (node, resource) =>
-    `to return to the copy on ${node}, follow "Restore a host from a snapshot" in docs/operations.md; to keep the running guest instead, save what you need from that copy, and run on ${node}: kemari invalidate ${resource}`,
+    `to return to the copy on ${node}, follow "Restore a host from a snapshot" in docs/operations.md; or, to keep the running guest, save what you need from that copy, and run on ${node}: kemari invalidate ${resource}`,
   'storage-differs': () =>
     'mount the same storage on both nodes, or follow "Local disks without disk_mode" in docs/troubleshooting.md',
   // The command replaces all capabilities of the user.

@@ -114,7 +114,9 @@ test('both nodes name the same choice', () => {
   const [first, second] = ['n1', 'n2'].map((node) => viewOf(node, sides).advice);
   expect(first).toEqual(second);
   expect(first?.reason).toMatch(/^n1 has gone back in time/);
-  expect(first?.next_step).toMatch(/^choose a copy: .* run on n2: kemari force-boot vm1$/);
+  expect(first?.next_step).toMatch(
+    /^save what you need from both copies; .* run on n2: kemari force-boot vm1$/,
+  );
 });
 
 test.each([

@@ -90,13 +90,15 @@ function adviseOnRollback({ resource, me, rollback }: AdviceEvidence): Advice | 
   if (!rollback || (rollback.behind !== me && !rollback.needs_choice)) return undefined;
   const { behind, ahead } = rollback;
   const reason = `${behind} has gone back in time, as after a return to a snapshot, and lacks writes that ${ahead} has`;
-  const force = `run on ${ahead}: kemari force-boot ${resource}`;
   return rollback.needs_choice
     ? {
         reason: `${reason}; however, ${behind} has also run the guest without ${ahead}`,
-        next_step: `choose a copy: if the disks of ${behind} have later writes that you need, run kemari force-boot ${resource} there; otherwise ${force}`,
+        next_step: `save what you need from both copies; then run kemari force-boot ${resource} on ${behind} if its disks have later writes that you need; otherwise run on ${ahead}: kemari force-boot ${resource}`,
       }
-    : { reason, next_step: `let ${resource} start on ${ahead}; if the guest does not boot there, ${force}` };
+    : {
+        reason,
+        next_step: `let ${resource} start on ${ahead}; if the guest does not boot there, run on ${ahead}: kemari force-boot ${resource}`,
+      };
 }
 
 /** The primary cannot tell why it does not reach this node. */
