@@ -99,7 +99,7 @@ test.each<[own: string, peer: string | undefined, runsGuest: boolean, code: Reas
   ['recovering', 'up', true, undefined],
   ['recovering', 'up', false, 'network-recovering'],
 ])('%s beside %s, with the guest: %s', (own, peer, runsGuest, code) => {
-  expect(networkProblem(links(own), parseLinks(peer), runsGuest)?.cause?.code).toBe(code);
+  expect(networkProblem(links(own), parseLinks(peer), runsGuest)?.cause.code).toBe(code);
 });
 
 test('the reason names the interface and its fault', () => {
