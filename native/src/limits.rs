@@ -243,6 +243,8 @@ pub const DISK_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 pub const DISK_IDLE_FLUSH_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval for clearing obsolete dirty bits in the bitmap files.
 pub const BITMAP_CLEAN_INTERVAL: Duration = Duration::from_secs(30);
+/// How long a demotion waits beyond its deadline for the ack of a first checkpoint.
+pub const FIRST_ACK_GRACE: Duration = Duration::from_millis(50);
 /// Minimum time between two sync points of the replicated disks. Each costs both hosts one flush of a bitmap file.
 pub const SYNC_POINT_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which a secondary makes an NFS server recall the delegations on the shared disks.

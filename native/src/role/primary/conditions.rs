@@ -234,7 +234,7 @@ impl<P: Ports> Primary<P> {
             bound.and(self.idle.scan_due(&guest.policy)),
             guest.policy.full_at().filter(|_| has_age_limit),
             self.backlog_full_at().filter(|_| has_age_limit),
-            demotion.map(Demotion::due),
+            demotion.map(|demotion| demotion.due(now)),
         ];
         (deadlines.into_iter().flatten()).fold(now + HEARTBEAT, Instant::min)
     }

@@ -6,6 +6,7 @@ use super::role_reversal::{RetainedReplica, RoleReversal};
 use crate::control::messages::GuestState;
 use crate::control::{DemoteOutcome, ErrorCode, ReplyHandle, Role, State};
 use crate::disk::Storage;
+use crate::limits::FIRST_ACK_GRACE;
 use crate::role::primary::{Engine, Execution, Mode, OutputCommit, Peer, Ports, RoleStatus};
 use crate::wire::ControlKind;
 
@@ -70,9 +71,14 @@ impl<P: Ports> Demotion<P> {
     }
 
     /// The next deadline.
-    pub fn due(&self) -> Instant {
+    pub fn due(&self, now: Instant) -> Instant {
+        let deadline = if now < self.deadline {
+            self.deadline
+        } else {
+            self.deadline + FIRST_ACK_GRACE
+        };
         let until = self.role_reversal.until();
-        until.map_or(self.deadline, |until| until.min(self.deadline))
+        until.map_or(deadline, |until| until.min(deadline))
     }
 
     /// Replaces the reply handle and deadline with those of a newer command.
@@ -130,7 +136,14 @@ impl<P: Ports> Demotion<P> {
                 Action::Park
             }
             (Stage::Offered, _) if late => Action::CloseLink,
-            (Stage::Waiting, Mode::Replicated) if late && may_be_only_copy => Action::CloseLink,
+            // Closing the link can drop a first checkpoint that has been sent, and no copy would remain.
+            (Stage::Waiting, Mode::Replicated) if late && may_be_only_copy => {
+                if engine.now() >= self.deadline + FIRST_ACK_GRACE {
+                    Action::CloseLink
+                } else {
+                    Action::Wait
+                }
+            }
             (Stage::Waiting, Mode::Replicated) if late => Action::Discard,
             (Stage::Waiting, Mode::Replicated) if may_offer => Action::Offer,
             _ => Action::Wait,
