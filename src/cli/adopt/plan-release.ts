@@ -20,6 +20,8 @@ export interface ReleaseEvidence {
   readonly configured: (ConfiguredVm & Pick<Protection, 'primary' | 'protected' | 'nodes'>) | undefined;
   /** The file for `virsh define`, or why libvirt must not use that file or the domain that it already has. */
   readonly definition: string | Refusal;
+  /** A variant of that file, which libvirt gets instead. The release removes it with the state directory. */
+  readonly adapted?: { readonly path: string; readonly text: string } | undefined;
   readonly origin: Origin | undefined;
   /** `unexported`: libvirt's directory lacks the state in Kemari's file. `superseded`: libvirt has written a later one. */
   readonly tpm: 'none' | 'exported' | 'unexported' | 'superseded';
@@ -77,7 +79,7 @@ export function planRelease(evidence: ReleaseEvidence): ReleasePlan | Refusal {
         ]
       : [],
     start: [
-      ...(typeof definition === 'string' && !own.libvirt ? [here(...VIRSH, 'define', definition)] : []),
+      ...(typeof definition === 'string' && !own.libvirt ? defineSteps(evidence, definition) : []),
       ...(origin?.autostarts && !own.libvirt?.autostarts ? [virsh('autostart')] : []),
       ...((own.libvirt?.state ?? SHUT_OFF) === SHUT_OFF ? [{ ...virsh('start'), remedy: START_REMEDY }] : []),
       ...(evidence.has_unmanaged_virtual_domain
@@ -92,6 +94,11 @@ export function planRelease(evidence: ReleaseEvidence): ReleasePlan | Refusal {
       ? others.flatMap((report) => copiesOn(report).map((path) => ({ node: report.node, path })))
       : [],
   };
+}
+
+function defineSteps({ own: { node }, adapted }: ReleaseEvidence, file: string): Step[] {
+  const define = runOn(node, ...VIRSH, 'define', adapted?.path ?? file);
+  return adapted ? [{ node, kind: 'save', ...adapted }, define] : [define];
 }
 
 function whyUnsafe(

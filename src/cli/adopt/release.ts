@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { AgentError, quote } from '../../common/error.js';
 import { pathsOf, type Environment } from '../../common/paths.js';
-import { readVm } from '../../config/read-config.js';
+import { readConfigFile, readVm } from '../../config/read-config.js';
 import { isBlank, readImage } from '../../config/store-image.js';
 import type { Tpm } from '../../domain/vm.js';
 import { SWTPM_STATE } from '../../host/convert-tpm.js';
@@ -17,6 +17,7 @@ import { section } from '../import-domain.js';
 import { checkDefinedDomain, checkDefinition, type DefinitionCheck } from './definition-check.js';
 import { planFailCountRemoval } from './fail-counts.js';
 import { whileChanging, whilePlanningRelease } from './guest-state.js';
+import { withNamedFirmware } from './named-firmware.js';
 import { resourceToRelease } from './names.js';
 import { planRelease, type ReleaseEvidence, type ReleasePlan } from './plan-release.js';
 import { describeDefinitionChanges, type DefinitionChanges } from './release-advice.js';
@@ -206,11 +207,13 @@ async function readPlan(session: Session, resource: string, how: Return): Promis
     ...check.reasons,
     ...duplicates.filter(({ kind }) => kind === 'disk').map(({ text }) => text),
   ];
+  const text = file === values.config ? withNamedFirmware(await readConfigFile(file), file) : undefined;
   const evidence: ReleaseEvidence = {
     ...{ resource, own, others: all.filter((report) => report !== own), origin: saved?.origin },
     domain: { name: check.name, uuid: vm.uuid },
     configured: configured && { ...configured, ...protection },
     definition: reasons.length === 0 && file !== undefined ? file : { reasons },
+    adapted: text === undefined ? undefined : { path: join(paths.state_dir, 'libvirt.xml'), text },
     tpm: await tpmStateOf(vm.tpm),
     has_unmanaged_virtual_domain:
       Boolean(saved?.origin.virtual_domain) &&
