@@ -9,6 +9,16 @@ test('a definition that names its loader no longer asks libvirt to select one', 
   expect(convert(`<os firmware="efi">${features}${LOADER}</os>`)).toContain(`<os>${LOADER}</os>`);
 });
 
+test.each(['', '<features><acpi/></features>', '<features><smm state="on"/></features>'])(
+  'a loader for Secure Boot gets SMM once, beside "%s"',
+  (features) => {
+    const converted = convert(
+      `<os firmware="efi"><loader secure="yes">/OVMF_CODE.fd</loader></os>${features}`,
+    );
+    expect(converted?.match(/<features>|<smm state="on"\/>/g)).toEqual(['<features>', '<smm state="on"/>']);
+  },
+);
+
 test('any other definition stays as it is', () => {
   const others = [`<os>${LOADER}</os>`, '<os firmware="efi"><loader secure="yes"/></os>', ''];
   expect(others.map(convert)).toEqual([undefined, undefined, undefined]);
