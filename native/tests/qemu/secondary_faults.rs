@@ -26,8 +26,9 @@ const PORT: u16 = 10_809;
 /// Reads the MiB that contains the faulty sector.
 const READ_SECTOR: &str = "dd status=none if=/dev/vda bs=1M skip=4 count=1 iflag=direct | md5sum";
 
-/// An nbdkit plugin with one faulty sector. Its reads fail while the file `bad` exists, and hang while `hang` exists. A write
-/// repairs the sector, as it does on a drive.
+/// An nbdkit plugin with one faulty sector. Its reads fail while the file `bad` exists. A write repairs the sector, as it does
+/// on a drive. The next read renames the file `hang` to `hanging`, and hangs while that file exists. Later reads succeed,
+/// because a resync must read the sector again if no sync point has covered it yet.
 const PLUGIN: &str = r#"#!/bin/sh
 has_sector() { [ "$2" -le 4500000 ] && [ $(($1 + $2)) -gt 4500000 ]; }
 case $1 in
@@ -36,7 +37,9 @@ case $1 in
   can_write | can_flush | flush) ;;
   pread)
     if has_sector "$3" "$4"; then
-      while [ -e hang ]; do touch hanging; sleep 0.1; done
+      if mv hang hanging 2>/dev/null; then
+        while [ -e hanging ]; do sleep 0.1; done
+      fi
       if [ -e bad ]; then echo EIO bad sector >&2; exit 1; fi
     fi
     dd status=none if=image-2 bs=1M skip="$4" count="$3" iflag=skip_bytes,count_bytes ;;
@@ -98,10 +101,10 @@ fn protect_on_faulty_disk(lab: &Lab) -> (impl Sized, [Engine; 2]) {
     server.args(["-f", "--ipaddr", "127.0.0.1", "--port", &PORT.to_string()]);
     server.arg("sh").arg(plugin).current_dir(lab.folder());
     let mut server = spawn_bound(server, &[]).expect("nbdkit");
-    let hang = lab.folder().join("hang");
+    let hanging = lab.folder().join("hanging");
     let guard = OnDrop(move || {
         // Only some tests create this file.
-        let _ = fs::remove_file(&hang);
+        let _ = fs::remove_file(&hanging);
         server.kill().expect("kill the server");
         server.wait().expect("ended");
     });
