@@ -1,6 +1,6 @@
 // After an action has timed out, Pacemaker restarts the instance although it may be healthy. That would end the guest
 // if this node has its last copy, or if both nodes have stalled. The stop action therefore only demotes such an
-// instance, and the start finds it running. A background process completes the stop if Pacemaker drops that start.
+// instance, and the start finds it running. A background process requests a probe if Pacemaker drops that start.
 //
 // Meanwhile, the supervisor publishes its node state and answers outdate requests, so no peer takes the copy for gone.
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -12,10 +12,11 @@ import { killAndWait } from '../common/process-identity.js';
 import { writeAll } from '../common/write-all.js';
 import { runsGuest } from '../engine/messages.js';
 import { isComplete } from '../fencing/decide.js';
-import { isPlainRestart } from '../fencing/scheduled-steps.js';
+import { decideKeptInstance, isPlainRestart } from '../fencing/scheduled-steps.js';
 import { actionBudget, isRunByPacemaker } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { ToolTimeoutError } from '../pacemaker/growing-timeout.js';
+import { requestProbe } from '../pacemaker/report-failure.js';
 import { nextTransition, simulate } from '../pacemaker/simulate.js';
 import { discountTimeout, timedOutAction } from '../pacemaker/workarounds/timeout-restart.js';
 import { ensureSupervisor } from '../supervisor/client/await-supervisor.js';
@@ -97,20 +98,25 @@ export async function cancelDeferredStop(paths: ResourcePaths): Promise<void> {
 }
 
 /**
- * Waits while the scheduler plans a start on this node. The start itself kills this process.
- * @returns whether the instance must stop. It stays if a probe has found it.
+ * Waits until Pacemaker knows of the instance again. Its start or its stop kills this process. If Pacemaker has dropped the
+ * start, a probe makes it find the instance. Pacemaker then stops the instance in order, or leaves it alone.
+ * @returns false if Pacemaker no longer answers, or does not probe the resource
  */
-export async function awaitNoStart(paths: ResourcePaths, env: Environment): Promise<boolean> {
+export async function awaitPacemaker(paths: ResourcePaths, env: Environment): Promise<boolean> {
+  const { resource } = paths;
   const node = await nodeOf(env);
-  for (let failures = 0; failures < limits.deferred_stop_tries;) {
-    const next = await simulate(limits.cluster_tool_max_ms).catch(() => undefined);
-    if (next && !next.includes('start', paths.resource, node)) {
-      if (next.nodesOf(paths.resource).includes(node)) return false;
-      break;
+  for (let tries = 0; tries < limits.deferred_stop_tries; tries += 1) {
+    try {
+      const step = decideKeptInstance(await simulate(limits.cluster_tool_max_ms), { resource, node });
+      if (step === 'found') return true;
+      if (step === 'probe') await requestProbe(resource, node);
+      else tries = 0;
+    } catch (error) {
+      // A stall of this host is no reason to end the guest.
+      if (error instanceof ToolTimeoutError) tries = 0;
     }
-    failures = next ? 0 : failures + 1;
     await sleep(limits.deferred_stop_poll_ms);
   }
-  logWarning(paths, 'no start has followed the stop; stopping the instance');
-  return true;
+  logWarning(paths, 'Pacemaker neither starts nor probes the instance after its stop; stopping it');
+  return false;
 }

@@ -17,7 +17,7 @@ import { killAll } from '../supervisor/process/kill-all.js';
 import { ensureSupervisor } from '../supervisor/client/await-supervisor.js';
 import { contextOf, pathsIfStartable, wasStarted } from './context.js';
 import { cancelDeferredStart } from './deferred-start.js';
-import { awaitNoStart, cancelDeferredStop, deferStop } from './deferred-stop.js';
+import { awaitPacemaker, cancelDeferredStop, deferStop } from './deferred-stop.js';
 import { demoteWithoutAction } from './omitted-demote.js';
 import { nodeOf } from './node.js';
 import { planStop, shutdownTime, type StopPlan } from './plan-stop.js';
@@ -53,7 +53,7 @@ export async function stop(given: Environment): Promise<number> {
 /** `kemari finish-stop`: the background process of a deferred stop. */
 export async function finishStop(env: Environment): Promise<number> {
   const { paths } = contextOf(env);
-  if (await awaitNoStart(paths, env)) await stopInstance(paths, env);
+  if (!(await awaitPacemaker(paths, env))) await stopInstance(paths, env);
   return exitCode.ok;
 }
 

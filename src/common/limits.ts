@@ -211,7 +211,7 @@ export const limits = {
   /** Poll interval for the obstacle of a failed start, and how long the wait lasts once the cluster shows no failure. */
   start_obstacle_poll_ms: 5_000,
   start_obstacle_forget_ms: 60_000,
-  /** Poll interval of a deferred stop, and the consecutive failed queries after which it stops the instance. */
+  /** Poll interval of a deferred stop, and the consecutive polls without an effect after which it stops the instance. */
   deferred_stop_poll_ms: 2_000,
   deferred_stop_tries: 5,
   /** How long a stop of Pacemaker waits for replicas by default. Pacemaker's unit allows 30 minutes. */

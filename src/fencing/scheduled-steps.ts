@@ -109,6 +109,20 @@ export function isPlainRestart(graph: TransitionGraph, instance: Omit<Instance, 
   );
 }
 
+/** What happens next to an instance that Pacemaker takes for stopped. No other resource may stop before Pacemaker has found it. */
+export function decideKeptInstance(
+  next: Simulation,
+  { resource, node }: Omit<Instance, 'clone'>,
+): 'wait' | 'probe' | 'found' {
+  const local = next.actions.filter((one) => one.kind === 'resource' && one.node === node);
+  const isProbe = (one: GraphAction): boolean => one.operation === 'monitor' && !Number(one.meta('interval'));
+  if (local.some((one) => one.resource === resource && (isProbe(one) || one.operation === 'stop')))
+    return 'wait';
+  if (!next.includes('start', resource, node))
+    return next.nodesOf(resource).includes(node) ? 'found' : 'probe';
+  return local.some(({ operation }) => ['stop', 'demote'].includes(operation)) ? 'probe' : 'wait';
+}
+
 /**
  * What a demote that waits for a sync does next.
  * @param next the transition that would follow the demote

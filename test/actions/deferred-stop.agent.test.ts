@@ -46,11 +46,21 @@ test.for([
   expect(await host.record()).toMatchObject({ engine });
 });
 
-test('a kept guest is shut down if Pacemaker drops the start', async () => {
+/** The CIB after Pacemaker has recorded the stop on n1. */
+const stopped = (cib: string) =>
+  cib.replace(
+    /(<node_state id="1"[^]*?<lrm_resource id="vm1"[^>]*>)[^]*?(<\/lrm_resource>)/,
+    '$1<lrm_rsc_op id="vm1_last_0" operation_key="vm1_stop_0" operation="stop" on_node="n1" call-id="99" rc-code="0" op-status="0" interval="0" ' +
+      'transition-key="1:9:0:00000000-0000-0000-0000-000000000000"/>$2',
+  );
+
+test('a kept guest gets a probe if Pacemaker drops the start, and stops once Pacemaker is gone', async () => {
   const host = await started(solo, timedOut);
   expect(await host.run('stop', timeout)).toMatchObject({ code: 0 });
+  await host.setCib('protected', (cib) => withStandby(stopped(cib), 'n1'));
+  await eventually('the request', async () => (await host.clusterCalls()).includes('vm1 refreshed on n1'));
   expect(await host.status()).toMatchObject({ engine: { state: 'parked' } });
-  await host.setCib('protected', (cib) => withStandby(timedOut(cib), 'n1'));
+  await writeFile(join(host.folder, 'bin', 'crm_simulate'), '#!/bin/sh\nexit 102\n');
   await eventually('the stop', () => !existsSync(host.paths.run_dir));
   expect(await host.journal()).toContain('{"command":"press-power-button"}');
 });

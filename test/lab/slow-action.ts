@@ -29,6 +29,11 @@ const configuration = (node: string, round: number, group?: string): string => `
   <constraints><rsc_location id="${SLOW}-node" rsc="${SLOW}" node="${node}" score="INFINITY"/></constraints>
 </configuration>`;
 
+const update = (node: string, group?: string): string[] => [
+  ...['cibadmin', '--modify', '--allow-create'],
+  ...['--xml-text', configuration(node, Date.now(), group)],
+];
+
 /**
  * Starts a resource on `preferred`, or on another node if that one cannot run it. Returns while the start is running.
  * @param group the group into which the test has moved the resource
@@ -48,20 +53,28 @@ export async function beginSlowAction(
   ];
   await Promise.all(lab.machines.map((node) => lab.node(node).run(install, { input: AGENT })));
   await writeFile(hold, '');
-  const update = [
-    'cibadmin',
-    '--modify',
-    '--allow-create',
-    '--xml-text',
-    configuration(preferred, Date.now(), group),
-  ];
   const succeedsOnAnyNode = async (command: readonly string[]) => {
     for (const node of lab.nodes) if ((await lab.exec(node, command)).exit_code === 0) return true;
     return false;
   };
   const wait = { timeout_ms: 60_000, interval_ms: 200 };
-  await waitFor('the slow resource', () => succeedsOnAnyNode(update), wait);
+  await waitFor('the slow resource', () => succeedsOnAnyNode(update(preferred, group)), wait);
   await waitFor('the slow start', () => succeedsOnAnyNode(['test', '-e', WAITING]), wait);
+  return () => rm(hold, { force: true });
+}
+
+/**
+ * Like `beginSlowAction` for a resource that exists, but runs a program only on `caller` and does not wait.
+ * @returns the function that lets the start end
+ */
+export async function restartSlowly(
+  lab: Lab,
+  caller: string,
+  preferred: string,
+): Promise<() => Promise<void>> {
+  const hold = lab.onDisk('n1', HOLD);
+  await writeFile(hold, '');
+  await lab.node(caller).run(update(preferred));
   return () => rm(hold, { force: true });
 }
 

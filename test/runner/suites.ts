@@ -125,6 +125,7 @@ export const CORE_SUITE: Suite = {
       'disks::unacknowledged_writes',
     ],
     `${scenarios('faults')}crash.test.ts`,
+    `${scenarios('busy')}deferred-stop.test.ts`,
     `${scenarios('busy')}steering.test.ts`,
     `${scenarios('packages')}system-packages.test.ts`,
     `${scenarios('storage')}rollback-secondary.test.ts`,
@@ -397,7 +398,7 @@ export const LONG_SUITES: readonly Suite[] = [
   },
   {
     name: 'busy',
-    description: 'Failovers beside a busy Pacemaker, and a standby during a long sync',
+    description: 'Failovers beside a busy Pacemaker, a standby during a long sync, and the deferred stop',
     packages: [...CLUSTER, ...QUORUM_DEVICE],
     vitest: [scenarios('busy')],
   },

@@ -1,0 +1,3 @@
+import { deferredStopScenarios } from '../busy/deferred-stop.js';
+
+deferredStopScenarios('trixie');

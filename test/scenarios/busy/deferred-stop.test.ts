@@ -1,0 +1,3 @@
+import { deferredStopScenarios } from './deferred-stop.js';
+
+deferredStopScenarios();
