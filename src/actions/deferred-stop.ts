@@ -25,7 +25,7 @@ import { spawnBackground } from './background-process.js';
 import { findBackground } from './background-record.js';
 import { wasStarted } from './context.js';
 import { nodeOf } from './node.js';
-import { demoteWithoutAction } from './omitted-demote.js';
+import { demoteWithoutAction } from './demote.js';
 import { planStop } from './plan-stop.js';
 
 /**

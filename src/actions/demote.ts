@@ -1,12 +1,15 @@
+import { bounded } from '../common/bounded.js';
 import { monotonic } from '../common/clock.js';
 import { actionBudget } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { recordPromoted } from '../pacemaker/workarounds/stale-monitor.js';
 import { limits } from '../common/limits.js';
-import { AgentError, toAgentError } from '../common/error.js';
+import { AgentError, messageOf, toAgentError } from '../common/error.js';
 import { awaitExit } from '../common/process-identity.js';
 import type { Environment, ResourcePaths } from '../common/paths.js';
+import { writeAll } from '../common/write-all.js';
 import { askSupervisor } from '../supervisor/client/client.js';
+import { isDemoteDue, type Occasion } from '../supervisor/operations/omitted-demote.js';
 import { readProcessRecord } from '../state/process-record.js';
 import { destroyOrphanedDomains, noRunDirError, isEngineAlive } from './orphans.js';
 import { killHungSupervisor, ensureSupervisor } from '../supervisor/client/await-supervisor.js';
@@ -56,7 +59,7 @@ async function isOrphaned(paths: ResourcePaths): Promise<boolean> {
 }
 
 /** @param wait_ms how long to wait for the reply. The demotion continues until `deadline` in any case. */
-export async function requestDemote(
+async function requestDemote(
   env: Environment,
   paths: ResourcePaths,
   deadline: number,
@@ -74,4 +77,28 @@ export async function requestDemote(
       wait_ms ?? left,
     ),
   );
+}
+
+/** Never throws. @param wait_ms how long the caller can wait. The demotion from a monitor continues after that. */
+export async function demoteWithoutAction(
+  occasion: Occasion,
+  env: Environment,
+  wait_ms: number,
+): Promise<void> {
+  const { paths } = contextOf(env);
+  const isMonitor = occasion === 'monitor';
+  const deadline = monotonic() + (isMonitor ? limits.omitted_demote_ms : wait_ms);
+  try {
+    const isDue = isDemoteDue(occasion, paths, Math.ceil(Math.min(wait_ms / 4, limits.whole_cib_ms)));
+    if (!(await bounded('the queries before the switchover', isDue, wait_ms))) return;
+    await requestDemote(env, paths, deadline, isMonitor ? wait_ms : undefined);
+    recordPromoted(paths.run_dir, false);
+  } catch (error) {
+    const then = isMonitor ? 'the next monitor checks it again' : 'the stop continues';
+    writeAll(2, `the switchover of ${paths.resource} has not completed; ${then}: ${messageOf(error)}\n`);
+  }
+}
+
+export function demoteInMonitor(env: Environment): Promise<void> {
+  return demoteWithoutAction('monitor', env, Math.ceil(actionBudget(env) / 4));
 }

@@ -18,7 +18,7 @@ import { ensureSupervisor } from '../supervisor/client/await-supervisor.js';
 import { contextOf, pathsIfStartable, wasStarted } from './context.js';
 import { cancelDeferredStart } from './deferred-start.js';
 import { awaitPacemaker, cancelDeferredStop, deferStop } from './deferred-stop.js';
-import { demoteWithoutAction } from './omitted-demote.js';
+import { demoteWithoutAction } from './demote.js';
 import { nodeOf } from './node.js';
 import { planStop, shutdownTime, type StopPlan } from './plan-stop.js';
 import { isForced, shutdownMode, withShutdownMode } from './shutdown-mode.js';

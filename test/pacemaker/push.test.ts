@@ -2,7 +2,7 @@
 import { expect } from 'vitest';
 import { promote } from '../../src/actions/promote.js';
 import { canOutweighSoleCopy } from '../../src/pacemaker/hazards.js';
-import { keepsInstance } from '../../src/actions/omitted-demote.js';
+import { keepsInstance } from '../../src/supervisor/operations/omitted-demote.js';
 import { completeSettings } from '../../src/pacemaker/production-settings.js';
 import { readResourceSettings } from '../../src/pacemaker/resource-settings.js';
 import { vmResources } from '../../src/pacemaker/resources.js';

@@ -12,7 +12,7 @@ export const actionCommands: readonly Command[] = [
         import('../../actions/monitor/fallback.js'),
         import('../../actions/monitor/deep.js'),
         import('../../actions/restart-instance.js'),
-        import('../../actions/omitted-demote.js'),
+        import('../../actions/demote.js'),
       ]);
       return await monitor(env, { ...fallback, ...deep, spawnRestart, demoteInMonitor });
     },

@@ -4,14 +4,10 @@ import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { forgetDegraded } from '../../pacemaker/workarounds/degraded-monitors.js';
-import { scheduledDemotion } from '../../fencing/scheduled-steps.js';
-import { clusterView } from '../../pacemaker/dc-query.js';
-import { pendingActions } from '../../pacemaker/pending-actions.js';
-import { controllerState, IDLE } from '../../pacemaker/report-failure.js';
-import { nextTransition } from '../../pacemaker/simulate.js';
 import { parseNodeState } from '../../state/attribute.js';
 import { chooseSwapGeneration } from './swap-generation.js';
 import { awaitTarget } from './await-target.js';
+import { demotionAfterPromote } from './omitted-demote.js';
 import { PostponedDemote } from './postponed-demote.js';
 import { reconnectForSwitchover } from './reconnect.js';
 import type { ShutdownPlan } from '../health/stop-unhealthy-guest.js';
@@ -70,21 +66,11 @@ export class Demoter {
       });
   }
 
-  /**
-   * Pacemaker sends no demote for a guest that runs before its promote. This method therefore asks the scheduler what it
-   * would do after that promote, for example about a ban of the Promoted role.
-   */
+  /** Runs while the guest has resumed before its promote. */
   async demoteIfUnwanted(): Promise<void> {
     const [{ launch, store, log }, { earlyResume, local }] = [this.#parts, this.#state];
-    const { resource, node } = launch;
-    // The administrator can still take a change back while Pacemaker is busy.
-    const hasOtherAction = (await pendingActions()).some((one) => one.resource !== resource);
-    if (hasOtherAction && (await controllerState()) !== IDLE) return;
-    // A restarted Pacemaker lacks the score until its probe.
-    const { nodes } = await clusterView(resource, node, limits.cluster_tool_ms);
-    if (nodes.get(node)?.role !== 'unpromoted') return;
-    const graph = await nextTransition(limits.whole_cib_ms, `${resource}_promote_0@${node}`);
-    const [outcome, { since }] = [scheduledDemotion(graph, launch), earlyResume];
+    const outcome = await demotionAfterPromote(launch.resource, launch.node);
+    const { since } = earlyResume;
     if (outcome === undefined || since === undefined || store.model.operations.length > 0) return;
     const isInGrace = local.seen?.state === 'protected' && monotonic() - since < limits.unpromoted_ms;
     if (outcome === 'pause' && isInGrace) return;
