@@ -34,7 +34,7 @@ function actionsBefore(
   return [...found];
 }
 
-function localAction(
+export function localAction(
   { actions }: TransitionGraph,
   { resource, node }: Omit<Instance, 'clone'>,
   operation: string,
@@ -118,7 +118,7 @@ export function decideKeptInstance(
   const isProbe = (one: GraphAction): boolean => one.operation === 'monitor' && !Number(one.meta('interval'));
   if (local.some((one) => one.resource === resource && (isProbe(one) || one.operation === 'stop')))
     return 'wait';
-  if (!next.includes('start', resource, node))
+  if (!localAction(next, { resource, node }, 'start'))
     return next.nodesOf(resource).includes(node) ? 'found' : 'probe';
   return local.some(({ operation }) => ['stop', 'demote'].includes(operation)) ? 'probe' : 'wait';
 }
@@ -131,12 +131,17 @@ export function decideWaitingDemote(
   next: Simulation,
   { resource, node }: Omit<Instance, 'clone'>,
 ): 'demote' | 'wait' | 'postpone' {
+  const own = next.outcome.nodes.find(({ name }) => name === node);
+  const does = (operation: string, where: string) => localAction(next, { resource, node: where }, operation);
   // A node that shuts down in maintenance would leave its guest behind.
-  if (next.outcome.nodes.some(({ name, shutdown }) => name === node && shutdown)) return 'demote';
-  const isTakenBack = next.includes('promote', resource, node) && !next.includes('stop', resource, node);
-  if (isTakenBack) return 'postpone';
-  if (next.nodesOf(resource).every((one) => one === node)) return 'demote';
-  // The shutdown or the fencing of another node must not wait for the sync.
+  if (own?.shutdown) return 'demote';
+  // The move has been taken back, or the postponement of another VM waits for this action to end.
+  if ((does('promote', node) && !does('stop', node)) || own?.maintenance) return 'postpone';
+  const others = next.nodesOf(resource).filter((one) => one !== node);
+  if (others.length === 0) return 'demote';
+  // The maintenance would keep the replica of another VM from resuming here.
+  if (next.actions.some((one) => one.operation === 'promote' && one.node === node)) return 'wait';
+  // Neither the restart of the target nor the shutdown or the fencing of another node can wait for the sync.
   const isNodeWaiting = next.actions.some((one) => one.operation === 'do_shutdown' || isFencing(one));
-  return isNodeWaiting ? 'postpone' : 'wait';
+  return isNodeWaiting || others.some((one) => does('stop', one)) ? 'postpone' : 'wait';
 }

@@ -13,7 +13,6 @@ export interface Simulation extends TransitionGraph {
   readonly outcome: ClusterStatus;
   /** The nodes that have an instance of the resource after the transition. */
   nodesOf(resource: string): string[];
-  includes(operation: string, resource: string, node: string): boolean;
 }
 
 /**
@@ -61,14 +60,6 @@ export async function simulate(timeout_ms: number, assumed?: string, file?: stri
     outcome,
     nodesOf: (resource) =>
       outcome.instances.filter((one) => isInstance(one.resource, resource)).map(({ node }) => node),
-    includes: (operation, resource, node) =>
-      graph.actions.some(
-        (one) =>
-          one.kind === 'resource' &&
-          one.operation === operation &&
-          one.resource === resource &&
-          one.node === node,
-      ),
   };
 }
 

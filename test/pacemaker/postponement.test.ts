@@ -1,9 +1,10 @@
 import { execa } from 'execa';
 import { expect } from 'vitest';
-import { decideWaitingDemote } from '../../src/fencing/scheduled-steps.js';
+import { decideWaitingDemote, localAction } from '../../src/fencing/scheduled-steps.js';
 import { endPostponement, postpone, postponementOf } from '../../src/pacemaker/postponement.js';
 import { simulate } from '../../src/pacemaker/simulate.js';
 import { AFTER_STORAGE, CibFile, preferenceXml, STORAGE, testWithPacemaker } from '../fixtures/cib-file.js';
+import { withFailedMonitor } from '../fixtures/timed-out.js';
 
 const MINUTE_MS = 60_000;
 const standby = (node: string, value = 'on') => execa('crm_standby', ['--node', node, '--update', value]);
@@ -36,7 +37,7 @@ const shutDown = (file: CibFile, id: number) =>
 
 async function stops(node: string): Promise<string[]> {
   const next = await simulate(MINUTE_MS);
-  return ['fs', 'vm1'].filter((resource) => next.includes('stop', resource, node));
+  return ['fs', 'vm1'].filter((resource) => localAction(next, { resource, node }, 'stop'));
 }
 
 testWithPacemaker(
@@ -111,6 +112,8 @@ testWithPacemaker.for<[string, (file: CibFile) => Promise<unknown>, string]>([
   ['a ban', banOfN1, 'wait'],
   ['the end of the standby', () => standby('n1', 'off'), 'postpone'],
   ['the shutdown of another node', (file) => shutDown(file, 3), 'postpone'],
+  ['the postponement of another VM', () => postpone('vm2', 'n1', MINUTE_MS), 'postpone'],
+  ['a failure of the target', (file) => file.edit((xml) => withFailedMonitor(xml, 'n2', 0)), 'postpone'],
   ['the shutdown of the primary', (file) => shutDown(file, 1), 'demote'],
   ['a disabled VM', (file) => file.follow('pcs resource meta vm1-clone target-role=Stopped'), 'demote'],
 ])('a waiting demote with %s', async ([, change, expected]) => {

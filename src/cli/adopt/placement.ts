@@ -3,6 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { limits } from '../../common/limits.js';
+import { localAction } from '../../fencing/scheduled-steps.js';
 import { simulate } from '../../pacemaker/simulate.js';
 import { tool } from '../../pacemaker/tools.js';
 import { commandLine } from './step.js';
@@ -42,8 +43,8 @@ export async function whyNotPlaced(wanted: NewResource): Promise<string[]> {
       `--update=${PROMOTION_SCORE}`,
     );
     const simulation = await simulate(limits.whole_cib_ms, undefined, file);
-    const boots = simulation.includes('promote', resource, node);
-    if (boots && peers.some((peer) => simulation.includes('start', resource, peer))) return [];
+    const boots = localAction(simulation, { resource, node }, 'promote');
+    if (boots && peers.some((peer) => localAction(simulation, { resource, node: peer }, 'start'))) return [];
   } finally {
     await rm(folder, { recursive: true, force: true });
   }

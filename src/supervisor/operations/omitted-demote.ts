@@ -1,4 +1,4 @@
-// The only place that decides to demote a guest although Pacemaker has sent no demote action. `demote.ts` does the work.
+// The only place that decides whether Pacemaker has omitted a demote action. `demote.ts` then demotes the guest.
 //
 // Pacemaker may stop the target of a switchover before it has promoted it, for example to restart the storage there. It also
 // records a reload as a start, so it takes a reloaded primary for a secondary until the next monitor. After an action has
@@ -6,7 +6,7 @@
 import { limits } from '../../common/limits.js';
 import type { ResourcePaths } from '../../common/paths.js';
 import { withEngine } from '../../engine/client.js';
-import { scheduledDemotion } from '../../fencing/scheduled-steps.js';
+import { localAction, scheduledDemotion } from '../../fencing/scheduled-steps.js';
 import { viewCluster } from '../../pacemaker/cluster-view.js';
 import { clusterView } from '../../pacemaker/dc-query.js';
 import { pendingActions } from '../../pacemaker/pending-actions.js';
@@ -41,7 +41,7 @@ export async function isDemoteDue(
 
 export async function keepsInstance(resource: string, node: string, timeout_ms: number): Promise<boolean> {
   const next = await simulate(timeout_ms);
-  return next.nodesOf(resource).includes(node) && !next.includes('stop', resource, node);
+  return next.nodesOf(resource).includes(node) && !localAction(next, { resource, node }, 'stop');
 }
 
 /**

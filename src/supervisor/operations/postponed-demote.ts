@@ -98,8 +98,6 @@ export class PostponedDemote {
     const state = store.model.observation?.engine?.state;
     const isActive = postponementOf(await cibConfiguration(), resource) === 'active';
     if (isActive && state !== undefined && runsGuest(state)) {
-      // An earlier supervisor may have seen the sync.
-      this.#syncSeenAt ??= monotonic();
       // If the sync ends before the probe, Pacemaker promotes the replica. That promote waits for the switchover.
       const isPromoting = (await pendingActions()).some(
         (one) => one.resource === resource && one.operation === 'promote',
@@ -116,6 +114,8 @@ export class PostponedDemote {
   async #end(): Promise<void> {
     const { launch, store, log } = this.#parts;
     await endPostponement(launch.resource);
+    // The target may have restarted only just now, and an earlier supervisor may have seen the sync.
+    this.#syncSeenAt = monotonic();
     store.update({ move_wait: undefined, replica_wanted_until: monotonic() + limits.replica_request_ms });
     log.info('Pacemaker manages this node again');
   }

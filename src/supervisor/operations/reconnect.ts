@@ -25,7 +25,10 @@ export async function reconnectForSwitchover(
   try {
     // A restarted supervisor knows the parameter only after its first pass.
     const protect = store.model.protect ?? (await valuesInEffect(paths, 'protect')).protect;
-    if (protect || !(await hasTarget(launch, step_ms))) return;
+    if (protect) return;
+    // A guest that stops on all nodes needs no replica. If the scheduler does not answer, a replica is the safe choice.
+    const next = await simulate(step_ms).catch(() => undefined);
+    if (next?.nodesOf(launch.resource).every((node) => node === launch.node)) return;
     log.info('building a replica for the switchover, although protect is false');
     store.update({ replica_wanted_until: deadline });
     await withEngine(paths.engine_socket, (engine) => engine.acceptPeers());
@@ -36,13 +39,4 @@ export async function reconnectForSwitchover(
   } catch (error) {
     log.warn(`failed to restore the sync link for the switchover: ${messageOf(error)}`);
   }
-}
-
-/** A guest that stops on all nodes needs no replica. If the scheduler does not answer, a replica is the safe choice. */
-async function hasTarget(
-  { resource, node }: SupervisorParts['launch'],
-  timeout_ms: number,
-): Promise<boolean> {
-  const next = await simulate(timeout_ms).catch(() => undefined);
-  return next?.nodesOf(resource).some((other) => other !== node) ?? true;
 }

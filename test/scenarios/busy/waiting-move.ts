@@ -50,6 +50,15 @@ export function waitingMoveScenarios(debian?: string): void {
     await postponement(guest, primary);
     await expectCleanCib(guest, primary);
     await expect.poll(cib, POLL).toMatch(/operation="demote"[^>]*op-status="-1"/);
+    // Pacemaker must restart the target's instance before the demote gives the sync up.
+    const { engine_id } = await guest.engine(target);
+    await guest.killEngine(target);
+    const replica = () => guest.engine(target).catch(() => undefined);
+    await expect.poll(async () => (await replica())?.engine_id ?? engine_id, POLL).not.toBe(engine_id);
+    await guest.state(primary, ['syncing'], POLL.timeout);
+    await shell(guest, target, 'crm_resource --cleanup');
+    await expectCleanCib(guest, primary);
+    await expect.poll(cib, POLL).toMatch(/operation="demote"[^>]*op-status="-1"/);
     await shell(guest, primary, `pcs node unstandby ${primary} --wait=50`);
     await expectCleanCib(guest, primary);
     await guest.promotedOn(primary);
