@@ -11,7 +11,7 @@ import type { WitnessStatus } from '../state/witness-attribute.js';
 import { guestStateOf, IN_SYNC } from '../supervisor/model/status-attribute.js';
 import type { DatedCondition } from '../supervisor/model/condition.js';
 import { deriveProtection, NO_SECONDARY, primaryConditions } from '../supervisor/model/protection.js';
-import { remedyFor } from './remedies.js';
+import { remedyFor, type Subject } from './remedies.js';
 
 export const vmStates = [
   ...primaryConditions,
@@ -33,10 +33,7 @@ export interface InstanceReport {
   readonly pending_changes?: readonly string[] | undefined;
 }
 
-export interface VmEvidence {
-  readonly resource: string;
-  /** The cluster status, or why it is not available. */
-  readonly cluster: ClusterStatus | string;
+export interface VmEvidence extends Subject {
   readonly instances: readonly InstanceReport[];
 }
 
@@ -90,7 +87,7 @@ function assessPrimary(
     unhealthy: loss?.name === 'unhealthy' ? (loss.reason ?? 'the guest is unhealthy') : undefined,
     replication: typeof loss?.reason === 'string' ? { reason: loss.reason } : undefined,
   });
-  const remedy = remedyFor(loss?.cause, node, resource);
+  const remedy = remedyFor(loss?.cause, node, evidence);
   const advise = (why: string, next_step: string) => verdict(name, why, next_step, loss?.since_ms);
   switch (name) {
     case 'protected':
@@ -153,7 +150,7 @@ function missingSecondary(
     (starting
       ? [
           `the instance on ${starting.node} is still starting`,
-          `${wait}, ${remedyFor(undefined, starting.node, resource)}`,
+          `${wait}, ${remedyFor(undefined, starting.node, { resource, cluster })}`,
         ]
       : [
           `Pacemaker has not started an instance of ${resource} on another node`,
@@ -193,7 +190,7 @@ function assessFailover(
   }
   if (replica.condition?.name === 'unready' || replica.status !== IN_SYNC.ready) {
     const why = `${replica.node} cannot take over: ${replica.condition?.reason ?? replica.status}`;
-    const next_step = remedyFor(replica.condition?.cause, replica.node, resource);
+    const next_step = remedyFor(replica.condition?.cause, replica.node, { resource, cluster });
     return verdict('unprotected', why, next_step, replica.condition?.since_ms);
   }
   const obstacle = promotionObstacle(cluster, resource, replica.node);

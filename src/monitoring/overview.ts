@@ -111,7 +111,7 @@ export async function readOverview(
     const pending_action = await actionInTheWay(evidence, protection, pending);
     const current = [...media].filter(([node]) => evidence.instances.some((one) => one.node === node));
     const missing_media = missingMedia(new Map(current), protection.primary);
-    const reported = evidence.instances.flatMap(({ node }) => hazardsOn(node, resource, hazards.get(node)));
+    const reported = evidence.instances.flatMap(({ node }) => hazardsOn(node, evidence, hazards.get(node)));
     return {
       resource,
       protection: {
@@ -153,10 +153,10 @@ export async function queryConditions(resource: string): Promise<ReadonlyMap<str
   return conditions;
 }
 
-function hazardsOn(node: string, resource: string, value: string | undefined): ReportedHazard[] {
+function hazardsOn(node: string, evidence: VmEvidence, value: string | undefined): ReportedHazard[] {
   return parseHazards(value).map(({ reason, cause, delay_ms }) => ({
     reason,
-    next_step: remedyFor(cause, node, resource),
+    next_step: remedyFor(cause, node, evidence),
     cause: cause && { code: cause.code, node: cause.node ?? node },
     delay_ms,
   }));

@@ -1,12 +1,15 @@
 // The next step for each reason code.
 import type { Cause, ReasonCode } from '../common/reason-code.js';
+import type { ClusterStatus } from '../pacemaker/cluster-status.js';
 
-/** Restarts the instance on a node that does not run the guest. */
-function restartOn(node: string, resource: string): string {
-  return `pcs resource ban ${resource}-clone ${node} --wait && pcs resource clear ${resource}-clone ${node}`;
+/** The VM that a remedy is for. */
+export interface Subject {
+  readonly resource: string;
+  /** The cluster status, or why it is not available. */
+  readonly cluster: ClusterStatus | string;
 }
 
-const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string) => string>> = {
+const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string, clone: string) => string>> = {
   'no-space': (node) => `free space on ${node}; the engine retries automatically`,
   // Either node may have the wrong disk.
   'foreign-disk': (node, resource) =>
@@ -34,8 +37,8 @@ const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string) => 
     `undo the change of the CPU, the microcode or the kernel on ${node}; or name a CPU model that both nodes have in the domain XML on every node, and reboot the guest with: pcs resource disable ${resource} --wait && pcs resource enable ${resource}`,
   'medium-differs': (_, resource) =>
     `empty that drive: run on the primary: kemari media ${resource} DRIVE --eject; then insert an image that is the same on all nodes, if the guest needs one`,
-  'machine-differs': (node, resource) =>
-    `make that item on ${node} the same as on the primary, then run: ${restartOn(node, resource)}`,
+  'machine-differs': (node, _, clone) =>
+    `make that item on ${node} the same as on the primary, then run: pcs resource ban ${clone} ${node} --wait && pcs resource clear ${clone} ${node}`,
   'peer-keeps-state': (node, resource) => `if this lasts, run on ${node}: kemari status ${resource}`,
   'peer-memory': (node) => `free memory on ${node}, or lower epoch_mib; the engine retries automatically`,
   'restore-failed': (node, resource) =>
@@ -49,8 +52,8 @@ const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string) => 
   'health-check': (node, resource) => `check the guest; run on ${node}: kemari console ${resource}`,
   'agent-silent': (node, resource) =>
     `start qemu-guest-agent in the guest; if the guest hangs, run on ${node}: kemari reset ${resource}`,
-  'device-ejected': (_, resource) =>
-    `move the guest: pcs resource move ${resource}-clone --promoted; then scan for hardware in the guest (Linux: echo 1 >/sys/bus/pci/rescan), or reboot it`,
+  'device-ejected': (_node, _resource, clone) =>
+    `move the guest: pcs resource move ${clone} --promoted; then scan for hardware in the guest (Linux: echo 1 >/sys/bus/pci/rescan), or reboot it`,
   'slow-link': () => 'check the speed, load and packet loss of the sync link (see docs/sizing.md)',
   'guest-unreachable': (node) =>
     `repair this on ${node}; the guest moves by itself if another node can take over and has this network`,
@@ -62,8 +65,8 @@ const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string) => 
     `repair ${node} or its sync link; to protect the guest at once, run: pcs resource update ${resource} max_delay=0`,
   'protection-off': (_, resource) =>
     `to protect or move the guest, run: pcs resource update ${resource} protect=true`,
-  'move-waits': (node, resource) =>
-    `keep ${node} running until the guest has moved; to take the move back, run pcs node unstandby ${node}, or after a ban: pcs resource clear ${resource}-clone`,
+  'move-waits': (node, _, clone) =>
+    `keep ${node} running until the guest has moved; to take the move back, run pcs node unstandby ${node}, or after a ban: pcs resource clear ${clone}`,
   'link-loss': (node) =>
     `check the cables, the switch ports and the error counters of the sync link to ${node}`,
   'link-bandwidth': (node) => `check the speed and the other traffic of the sync link to ${node}`,
@@ -79,14 +82,19 @@ const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string) => 
   'hyperv-clock': (node, resource) =>
     `shut the guest down with pcs resource disable ${resource} --wait; upgrade Kemari on ${node}; then run: pcs resource enable ${resource}`,
   'need-missing': (node) => `repair this on ${node}`,
-  'bitmap-lost': (node, resource) =>
-    `while the guest is protected, run on ${node}: pcs resource ban ${resource}-clone ${node} && crm_resource --wait && kemari invalidate ${resource} && pcs resource clear ${resource}-clone ${node}`,
+  'bitmap-lost': (node, resource, clone) =>
+    `while the guest is protected, run on ${node}: pcs resource ban ${clone} ${node} && crm_resource --wait && kemari invalidate ${resource} && pcs resource clear ${clone} ${node}`,
   'peer-unreported': (node) =>
     `start ${node}, or read its log if it is online; if it is lost, follow "Remove or replace a node" in docs/changes.md`,
 };
 
 /** A problem without a known code gets no guess, but the logs that explain it. Pure. */
-export function remedyFor(cause: Cause | undefined, reporter: string, resource: string): string {
-  if (cause) return REMEDIES[cause.code](cause.node ?? reporter, resource);
+export function remedyFor(
+  cause: Cause | undefined,
+  reporter: string,
+  { resource, cluster }: Subject,
+): string {
+  const vm = typeof cluster === 'string' ? undefined : cluster.vms.find(({ id }) => id === resource);
+  if (cause) return REMEDIES[cause.code](cause.node ?? reporter, resource, vm?.clone ?? `${resource}-clone`);
   return `read the logs on ${reporter}: /var/log/kemari/${resource}.log and /var/log/kemari/${resource}.engine.log`;
 }

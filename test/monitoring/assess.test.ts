@@ -338,6 +338,17 @@ test.each(Object.entries(REMEDIES))('%s has its remedy with any wording', (code,
     expect(protection(cluster(), REPORTS[name](reason, code + node)).next_step).toMatch(remedy);
 });
 
+test.each(['machine-differs', 'device-ejected', 'move-waits', 'bitmap-lost'] as const)(
+  'the remedy of %s names a clone with any ID',
+  (code) => {
+    const usual = cluster();
+    const renamed = { ...usual, vms: usual.vms.map((vm) => ({ ...vm, clone: 'ms-vm1' })) };
+    const { next_step } = protection(renamed, REPORTS[REMEDIES[code][0]]('reworded', code));
+    expect(next_step).toContain('ms-vm1');
+    expect(next_step).not.toContain('vm1-clone');
+  },
+);
+
 test.each([
   ['unprotected', /^read the logs on n1: \/var\/log\/kemari\/vm1.log and \S+vm1.engine.log$/],
   ['unhealthy', /^read the logs on n1: /],
