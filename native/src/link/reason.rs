@@ -52,7 +52,18 @@ impl LinkError {
                 SecureError::HungUp | SecureError::Tls(_) => None,
             },
             Self::Refused(refuse) => of_refusal(refuse.code),
-            _ => None,
+            // Only the log can explain these.
+            Self::Frame(_)
+            | Self::Violation(_)
+            | Self::Pages(_)
+            | Self::BaseMismatch { .. }
+            | Self::Message(_)
+            | Self::UnexpectedFrame { .. }
+            | Self::NoMemory { .. }
+            | Self::UnreadableDisk
+            | Self::Copy(_)
+            | Self::Replaced
+            | Self::Outdated => None,
         }
     }
 }

@@ -51,21 +51,27 @@ fn protect(mut specs: [Value; 2], pool_mib: u64) -> (Engine, Engine, Writer) {
     (first, second, writer)
 }
 
-/// Lets the guest dirty 256 MiB without a link, and waits until the secondary has refused that checkpoint.
-fn outgrow_the_secondary(first: &Engine, second: &Engine, proxy: &Proxy, writer: &mut Writer) {
+/// Lets the guest dirty 256 MiB without a link.
+fn fill_an_epoch(first: &Engine, proxy: &Proxy, writer: &mut Writer) {
     proxy.cut();
     first.wait_state("frozen");
     writer.send("sweep 288 0");
     first.wait_status("the epoch is full", |it| it["paused_for"] == "epoch");
     writer.send("rest");
     proxy.heal();
-    first.wait_error(REFUSAL);
+}
+
+/// Waits until the secondary has refused such a checkpoint.
+fn outgrow_the_secondary(first: &Engine, second: &Engine, proxy: &Proxy, writer: &mut Writer) {
+    fill_an_epoch(first, proxy, writer);
+    let status = first.wait_error(REFUSAL);
+    assert_eq!(status["last_error_cause"]["code"], "peer-memory");
     assert_eq!(second.status()["state"], "in-sync");
 }
 
 #[test]
 fn secondary_resyncs_if_the_checkpoint_after_an_outage_does_not_fit() {
-    let Some(cgroup) = Cgroup::create(128) else {
+    let (Some(cgroup), Some(roomy)) = (Cgroup::create(128), Cgroup::create(1024)) else {
         return skip(NO_CGROUP);
     };
     in_guest_lab(|lab| {
@@ -86,6 +92,13 @@ fn secondary_resyncs_if_the_checkpoint_after_an_outage_does_not_fit() {
         outgrow_the_secondary(&first, &second, &proxy, &mut writer);
         first.wait_state("protected");
         let _replies = [writer.reply(), writer.reply()];
+
+        // The remedy is to free memory. The checkpoint then needs no resync.
+        roomy.add(second.pid());
+        let syncs = first.log_count("starting initial sync");
+        fill_an_epoch(&first, &proxy, &mut writer);
+        let _replies = [writer.reply(), writer.reply()];
+        assert_eq!(first.log_count("starting initial sync"), syncs);
 
         first.kill();
         second.promote("hot", 3).expect("failover");

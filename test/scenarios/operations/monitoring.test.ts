@@ -274,7 +274,8 @@ test('a silent guest agent and a panic are reported on the other node', async ()
   );
   await awaitState(primary, 'protected');
   await ask(lab, SHELL_PORT, 'echo >/mute; echo done');
-  await awaitState(secondary, 'unhealthy', /guest agent has stopped answering/);
+  const silent = await awaitState(secondary, 'unhealthy', /guest agent has stopped answering/);
+  expect(silent.next_step).toMatch(/^start qemu-guest-agent in the guest/);
   await ask(lab, SHELL_PORT, 'busybox rm /mute; echo done');
   await awaitState(secondary, 'protected');
 
