@@ -1,14 +1,18 @@
 // Stalls hosts as an overloaded system disk does: no program starts, but the running processes continue.
 import { randomUUID } from 'node:crypto';
 import { lstat } from 'node:fs/promises';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { execa } from 'execa';
 import type { Lab } from './lab.js';
+import { PROJECT } from './project.js';
 import { waitFor } from './wait-for.js';
 
 const FINALE_MS = 8_000;
 const LIBRARY = '/usr/lib/stall.so';
-const INSTALL = `grep -qsx ${LIBRARY} /etc/ld.so.preload || {
-  gcc -std=gnu11 -O2 -shared -fPIC -o ${LIBRARY} /run/project/test/lab/node/stall.c && echo ${LIBRARY} >>/etc/ld.so.preload; }`;
+/** A node with another distribution has no compiler, so this machine builds the library on the shared storage. */
+const BUILT = '/srv/stall.so';
+const INSTALL = `grep -qsx ${LIBRARY} /etc/ld.so.preload || { cp ${BUILT} ${LIBRARY} && echo ${LIBRARY} >>/etc/ld.so.preload; }`;
 
 /** The OCF actions with which a stall can begin, each as a variable of its environment. */
 const STALL_TRIGGERS = {
@@ -35,6 +39,8 @@ export async function stall(lab: Lab, { nodes, seconds, from, cause, finale }: S
   const marker = `/srv/stall-${randomUUID()}`;
   const everywhere = (script: string) =>
     Promise.all(nodes.map((node) => lab.node(node).run(['sh', '-c', script])));
+  const source = join(PROJECT, 'test/lab/node/stall.c');
+  await execa('gcc', ['-std=gnu11', '-O2', '-shared', '-fPIC', '-o', lab.onDisk('', BUILT), source]);
   await everywhere(INSTALL);
   await everywhere(`echo ${seconds} ${marker} ${STALL_TRIGGERS[from]} >/run/stall`);
   const begins = waitFor(`a stall from ${from}`, () => lstat(lab.onDisk('', marker)), { timeout_ms: 90_000 });
