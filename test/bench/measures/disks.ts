@@ -1,5 +1,6 @@
 // Measures disk performance with fio and pgbench in the database guest.
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { execa } from 'execa';
 import * as v from 'valibot';
 import { alternate } from '../rounds.js';
@@ -129,10 +130,14 @@ export const copiedDisk = diskMeasure(
 const WRITTEN_MIB = 512;
 /** The target resync rate, unless the disk itself is slower. */
 const WANTED_MBPS = 500;
+/** A resync repeats the chunks of the previous one until two sync points have followed. */
+const SYNC_POINTS_MS = 4000;
 
 /** Returns the time to restore protection after the guest has written `written_MiB` without a replica. */
 async function resyncTime_ms({ testbed, pair }: Fixture, written_MiB: number): Promise<number> {
-  await pair.killSecondary();
+  await sleep(SYNC_POINTS_MS);
+  // The bitmap file of a killed secondary would still have the bits of the previous resync.
+  await pair.stopSecondary();
   await pair.runUnprotected();
   const write = `dd if=/dev/urandom of=/var/lib/written bs=1M count=${written_MiB} oflag=direct conv=notrunc 2>/dev/null`;
   await inGuest(testbed, pair.address, write, TOOL_MARGIN_MS);

@@ -70,6 +70,12 @@ export class Pair {
     this.#secondary = undefined;
   }
 
+  async stopSecondary(): Promise<void> {
+    await this.secondary.control.stop();
+    await this.secondary.exited();
+    this.#secondary = undefined;
+  }
+
   /** Lets the guest run unprotected once the secondary is killed or stopped. */
   async runUnprotected(): Promise<void> {
     const isAlone = async () => {
