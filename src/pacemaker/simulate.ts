@@ -1,5 +1,6 @@
 // What Pacemaker would do now. crm_simulate runs the scheduler's own code on the local copy of the CIB.
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { descendants } from '../common/xml.js';
 import { parseCib } from './cib.js';
@@ -24,16 +25,18 @@ export interface Simulation extends TransitionGraph {
  */
 async function runScheduler(mode: readonly string[], timeout_ms: number, assumed?: string, file?: string) {
   const directory = await mkdtemp('/dev/shm/kemari-scheduler-');
-  const files = ['--save-graph', `${directory}/graph`, '--save-output', `${directory}/cib`];
-  const args = [
-    file === undefined ? '--live-check' : `--xml-file=${file}`,
-    ...mode,
-    '--output-as=xml',
-    ...files,
-  ];
-  if (assumed !== undefined) args.push('--op-inject', `${assumed}=0`);
+  const each_ms = Math.ceil(assumed === undefined ? timeout_ms : timeout_ms / 2);
+  const run = (...args: string[]) =>
+    tool('crm_simulate', [...args, '--save-output', `${directory}/cib`], limits.cib_bytes, each_ms);
+  let source = file === undefined ? '--live-check' : `--xml-file=${file}`;
   try {
-    const output = parseCib(await tool('crm_simulate', args, limits.cib_bytes, timeout_ms), 'crm_simulate');
+    // Pacemaker 3.0 drops all XML output that follows an injection, so the injection gets a run of its own.
+    if (assumed !== undefined) {
+      await run(source, '--quiet', '--op-inject', `${assumed}=0`, '--save-input', `${directory}/input`);
+      source = `--xml-file=${directory}/input`;
+    }
+    const text = await run(source, ...mode, '--output-as=xml', '--save-graph', `${directory}/graph`);
+    const output = parseCib(text, 'crm_simulate');
     const graph = parseCib(await readFile(`${directory}/graph`, 'utf8'), 'crm_simulate');
     return { output, graph: readGraph(graph) };
   } finally {
@@ -55,6 +58,7 @@ export async function nextTransition(
 export async function simulate(timeout_ms: number, assumed?: string, file?: string): Promise<Simulation> {
   const { output, graph } = await runScheduler(['--simulate'], timeout_ms, assumed, file);
   const outcome = readClusterStatus({ ...output, children: descendants(output, 'revised_cluster_status') });
+  if (outcome.nodes.length === 0) throw new AgentError('protocol', 'crm_simulate has reported no result');
   return {
     ...graph,
     outcome,
