@@ -44,10 +44,9 @@ export function waitingMoveScenarios(debian?: string): void {
     await guest.state(primary, ['syncing'], POLL.timeout);
     expect(await runningOn(guest, primary)).toEqual(['storage', 'engine']);
 
-    // The demote could wait for minutes now, but it must end within the poll's timeout.
+    // The next demote could wait for minutes, but it must end within the poll's timeout.
     await shell(guest, primary, `pcs resource update ${RESOURCE} op demote timeout=600s`);
     const cib = () => shell(guest, primary, 'cibadmin --query --scope status');
-    await postponement(guest, primary);
     await expectCleanCib(guest, primary);
     await expect.poll(cib, POLL).toMatch(/operation="demote"[^>]*op-status="-1"/);
     // Pacemaker must restart the target's instance before the demote gives the sync up.
