@@ -1,7 +1,7 @@
 // A pair without a witness and with a shared disk, while a service takes long to start.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, expect, test } from 'vitest';
-import { onHost, otherSide, signal } from '../../chaos/fault.js';
+import { answersAgain, onHost, otherSide, signal } from '../../chaos/fault.js';
 import { duringSlowAction } from '../../lab/slow-action.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { startTraffic, useProtectedGuest } from '../hooks.js';
@@ -104,11 +104,12 @@ export function unarmedScenarios(debian?: string): void {
       const before = await kills();
       const hang = async (pair: Pair) => {
         await signal({ ...pair, guest, traffic }, 'secondary', 'engine', 'STOP');
-        await continuesOn(guest, pair.primary, traffic);
+        // An idle Pacemaker can restart the instance so soon that the guest never runs unprotected.
+        await expect.poll(kills, { timeout: WAIT.timeout_ms }).toBeGreaterThan(before);
+        await answersAgain({ ...pair, guest, traffic });
       };
       const pair = await withDcOn(guest, 'secondary');
       await (load === 'busy' ? duringSlowAction(guest.lab, pair.primary, () => hang(pair)) : hang(pair));
-      expect(await kills()).toBeGreaterThan(before);
       await convergesOn(guest, pair.primary);
     },
   );
