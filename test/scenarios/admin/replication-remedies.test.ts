@@ -23,7 +23,9 @@ const WRITES_FAIL = '/run/writes-fail';
 const SICK = '/run/sick';
 /** The engine reports a slow resync only if more than 64 MiB are left. */
 const WRITE_DISK = 'dd status=none if=/dev/urandom of=/dev/vda bs=1M count=128 oflag=direct';
-const KEEP_WRITING = `touch /writing; (while [ -e /writing ]; do ${WRITE_DISK}; done) </dev/null >/dev/null 2>&1 & true`;
+/** Needs little CPU time, so the guest outruns the resync on a busy machine too. */
+const REWRITE_DISK = 'dd status=none if=/dev/vda of=/dev/vda bs=4M iflag=direct oflag=direct';
+const KEEP_WRITING = `${WRITE_DISK}; touch /writing; (while [ -e /writing ]; do ${REWRITE_DISK}; done) </dev/null >/dev/null 2>&1 & true`;
 
 let guest: ProtectedGuest;
 beforeAll(async () => {
@@ -166,10 +168,10 @@ test("the secondary's disk fails", async () => {
 
 test('the guest writes faster than resync_rate, and then faster than the link', async () => {
   const inGuest = await openShell(guest.lab);
-  const limit = `pcs resource update ${RESOURCE} resync_rate=16 --wait`;
+  const limit = `pcs resource update ${RESOURCE} resync_rate=8 --wait`;
   const { primary, secondary } = await restartSecondary(limit, () => inGuest.run(KEEP_WRITING));
   const command = await awaitStep(secondary, 'resync-limited', secondary);
-  const restoreLink = await limitRate(guest.lab.node(primary), INTERFACES.sync, '128mbit');
+  const restoreLink = await limitRate(guest.lab.node(primary), INTERFACES.sync, '64mbit');
   await shell(guest, secondary, command);
   await awaitStep(secondary, 'sync-too-slow', secondary);
   await restoreLink();
