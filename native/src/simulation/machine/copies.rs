@@ -31,8 +31,8 @@ pub(in super::super) struct DiskCopy {
     pub(in super::super) is_consistent: bool,
     exchange: PointExchange,
     snapshot: Option<Box<Self>>,
-    /// The contents at the last two crashes. A confirmation of them may still be on its way to the primary.
-    at_crash: [Option<[u8; DISK_BYTES]>; 2],
+    /// The contents at each crash since the last resync. A confirmation of them may still be on its way to the primary.
+    at_crash: Vec<[u8; DISK_BYTES]>,
 }
 
 impl DiskCopy {
@@ -42,6 +42,7 @@ impl DiskCopy {
             marks: self.marked(),
             exchange: PointExchange::new(self.exchange.recorded()),
             snapshot: None,
+            at_crash: Vec::new(),
             ..*self
         }
     }
@@ -49,7 +50,8 @@ impl DiskCopy {
     pub(in super::super) fn crash(&mut self, returns_to_snapshot: bool) {
         // No cluster recovers if the rollback destroys the last whole copy, so a snapshot from a resync is not restored.
         let snapshot = (self.snapshot.take()).filter(|it| returns_to_snapshot && it.is_consistent);
-        let at_crash = [Some(self.bytes), self.at_crash[0]];
+        let mut at_crash = std::mem::take(&mut self.at_crash);
+        at_crash.push(self.bytes);
         *self = snapshot.map_or_else(|| self.durable(), |snapshot| *snapshot);
         self.at_crash = at_crash;
     }
@@ -76,7 +78,7 @@ impl Default for DiskCopy {
             name: 0,
             is_consistent: true,
             exchange: PointExchange::default(),
-            at_crash: [None; 2],
+            at_crash: Vec::new(),
             snapshot: None,
         }
     }
@@ -145,7 +147,7 @@ impl SimulatedDisks {
         match item {
             Item::Become(source) => {
                 let copy = &mut *self.copy();
-                (copy.name, copy.at_crash) = (source.id.as_u128(), [None; 2]);
+                (copy.name, copy.at_crash) = (source.id.as_u128(), Vec::new());
                 (copy.is_consistent, copy.marks) = (false, [false; BLOCKS]);
                 let point = source.points.unwrap_or_default().own;
                 copy.exchange = PointExchange::at_resync(SyncPoints::shared(point));
@@ -365,7 +367,7 @@ impl DiskReplicas for SimulatedDisks {
         self.copy().clear(0..BLOCKS);
         let copies = || self.world.copies.iter().enumerate();
         let ours = self.copy().bytes;
-        let is_equal = |copy: &DiskCopy| copy.bytes == ours || copy.at_crash.contains(&Some(ours));
+        let is_equal = |copy: &DiskCopy| copy.bytes == ours || copy.at_crash.contains(&ours);
         if !copies().any(|(node, copy)| node != self.node && is_equal(&copy.borrow())) {
             let message =
                 "the dirty bitmap was cleared although the disk replicas differ".to_owned();
