@@ -48,8 +48,7 @@ impl DiskCopy {
     }
 
     pub(in super::super) fn crash(&mut self, returns_to_snapshot: bool) {
-        // No cluster recovers if the rollback destroys the last whole copy, so a snapshot from a resync is not restored.
-        let snapshot = (self.snapshot.take()).filter(|it| returns_to_snapshot && it.is_consistent);
+        let snapshot = self.snapshot.take().filter(|_| returns_to_snapshot);
         let mut at_crash = std::mem::take(&mut self.at_crash);
         at_crash.push(self.bytes);
         *self = snapshot.map_or_else(|| self.durable(), |snapshot| *snapshot);
