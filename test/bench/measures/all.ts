@@ -3,6 +3,7 @@ import { backup } from './backup.js';
 import { baseline } from './baseline.js';
 import { cpu } from './cpu.js';
 import { dirty } from './dirty.js';
+import { diskReads } from './disk-reads.js';
 import { copiedDisk, resync, sharedDisk } from './disks.js';
 import { echo } from './echo.js';
 import { interval, intervalServices } from './interval.js';
@@ -15,7 +16,7 @@ import { ramSize } from './ram-size.js';
 import { scan } from './scan.js';
 import { bulkTransfer, http, redis } from './services.js';
 
-export const STANDALONE: readonly StandaloneBenchmark[] = [scan, layout, ramSize];
+export const STANDALONE: readonly StandaloneBenchmark[] = [scan, layout, ramSize, diskReads];
 export const ON_SMALL: readonly GuestBenchmark[] = [pause, echo, cpu, interval, dirty, modes, promote];
 export const ON_DEBIAN: readonly GuestBenchmark[] = [
   bulkTransfer,

@@ -32,7 +32,7 @@ export function parseFio(output: string, side: 'read' | 'write', unit: 'iops' | 
   return unit === 'iops' ? iops : bw_bytes / 1e6;
 }
 
-async function fio(testbed: Testbed, settings: Settings, address: string, job: Job): Promise<number> {
+export async function fio(testbed: Testbed, settings: Settings, address: string, job: Job): Promise<number> {
   const [side, unit, how] = JOBS[job];
   const times = `--ramp_time=${settings.warm_up_ms}ms --runtime=${settings.measured_ms}ms --time_based`;
   const file = '--filename=/var/lib/fio --size=64M --ioengine=libaio --direct=1';

@@ -56,6 +56,7 @@ export const FIELD_NAMES = [
   'copied_sequential_read_ratio',
   'copied_sequential_write_ratio',
   'copied_pgbench_ratio',
+  'disk_read_replicated_ratio',
   'backup_pgbench_ratio',
   'disk_mbps',
   'resync_mbps',
@@ -234,6 +235,13 @@ export const FIELDS: readonly Field[] = [
     ...{ name: 'copied_pgbench_ratio', title: 'pgbench, replicated disk', unit: times },
     measure: 'disk-copies',
     target: { least: 0.35 },
+  },
+  {
+    name: 'disk_read_replicated_ratio',
+    title: 'sequential reads, replicated disk',
+    unit: '× shared disk',
+    measure: 'disk-reads',
+    target: { least: 0.9 },
   },
   {
     ...{ name: 'backup_pgbench_ratio', title: 'pgbench during a backup', unit: '× no backup' },
