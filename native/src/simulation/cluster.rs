@@ -96,9 +96,10 @@ impl Cluster {
     pub(super) fn crash(&mut self, node: usize) {
         if self.nodes[node].take().is_some() {
             self.world.trace(|| format!("n{node} is down"));
-            self.world.copies[node]
-                .borrow_mut()
-                .crash(self.world.one_in(2));
+            let copies = &self.world.copies;
+            let is_another_whole = (0..self.world.nodes)
+                .any(|other| other != node && copies[other].borrow().is_consistent);
+            (copies[node].borrow_mut()).crash(self.world.one_in(2), is_another_whole);
         }
         self.forget(node);
     }

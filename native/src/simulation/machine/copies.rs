@@ -47,8 +47,10 @@ impl DiskCopy {
         }
     }
 
-    pub(in super::super) fn crash(&mut self, returns_to_snapshot: bool) {
-        let snapshot = self.snapshot.take().filter(|_| returns_to_snapshot);
+    /// No cluster recovers if a rollback destroys the last whole copy. A snapshot from a resync therefore needs another one.
+    pub(in super::super) fn crash(&mut self, returns_to_snapshot: bool, is_another_whole: bool) {
+        let snapshot = (self.snapshot.take())
+            .filter(|snapshot| returns_to_snapshot && (snapshot.is_consistent || is_another_whole));
         let mut at_crash = std::mem::take(&mut self.at_crash);
         at_crash.push(self.bytes);
         *self = snapshot.map_or_else(|| self.durable(), |snapshot| *snapshot);
