@@ -14,7 +14,7 @@ pub const INTERFACES: usize = 8;
 /// `linux/virtio_net.h`).
 pub const HEADER_BYTES: usize = 10;
 
-/// The shared state, initially zero. Each field has one writer. Times are this host's `CLOCK_MONOTONIC` in nanoseconds.
+/// The shared state, initially zero. Only one of the two processes writes each field. Times are this host's `CLOCK_MONOTONIC` in nanoseconds.
 #[derive(Debug)]
 #[repr(C)]
 pub struct Page {
@@ -23,6 +23,8 @@ pub struct Page {
     stopped_since_ns: AtomicU64,
     paused_ns: AtomicU64,
     lost_ns: AtomicU64,
+    resume_lag_ns: AtomicU64,
+    resumed_vcpus: AtomicU32,
     offloads: [AtomicU32; INTERFACES],
     cached_vcpus: AtomicU32,
     vcpus_held: AtomicU32,
@@ -78,10 +80,34 @@ impl Page {
 
     /// Records a resume after a pause of `paused_ns`, of which the guest's clocks lose `lost_ns`. Called in QEMU.
     pub fn note_start(&self, paused_ns: u64, lost_ns: u64) {
+        self.resume_lag_ns.store(0, Ordering::Release);
+        self.resumed_vcpus.store(0, Ordering::Release);
         self.stopped_since_ns.store(0, Ordering::Release);
         (self.started_reloads).store(self.reloads(), Ordering::Release);
         self.paused_ns.fetch_add(paused_ns, Ordering::AcqRel);
         self.lost_ns.fetch_add(lost_ns, Ordering::AcqRel);
+    }
+
+    /// Records that a vCPU enters KVM `lag_ns` after [`Page::note_start`]. The pause lasts until the last one does. Called in
+    /// QEMU.
+    pub fn note_vcpu_resumed(&self, lag_ns: u64) {
+        let counted_ns = self.resume_lag_ns.fetch_max(lag_ns, Ordering::AcqRel);
+        (self.paused_ns).fetch_add(lag_ns.saturating_sub(counted_ns), Ordering::AcqRel);
+        self.resumed_vcpus.fetch_add(1, Ordering::AcqRel);
+    }
+
+    /// Returns the longest lag of a vCPU since the last [`Page::note_start`].
+    pub fn resume_lag_ns(&self) -> u64 {
+        self.resume_lag_ns.load(Ordering::Acquire)
+    }
+
+    /// Whether every vCPU has entered KVM since the last stop. That is always true under TCG.
+    pub fn have_vcpus_resumed(&self) -> bool {
+        let resumed = match self.stopped_since_ns() {
+            Some(_) => 0,
+            None => self.resumed_vcpus.load(Ordering::Acquire),
+        };
+        resumed as usize >= self.vcpus().len()
     }
 
     /// Returns the start of the current pause, or `None` if the guest is running.

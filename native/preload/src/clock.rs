@@ -35,6 +35,7 @@ static STATE: MainThread<State> = MainThread::new(State {
 static STOPS: AtomicU64 = AtomicU64::new(0);
 static LAST_PAUSED_NS: AtomicU64 = AtomicU64::new(0);
 static LAST_LOST_NS: AtomicU64 = AtomicU64::new(0);
+static LAST_ENDED_NS: AtomicU64 = AtomicU64::new(0);
 
 /// How often QEMU has stopped the guest.
 pub(crate) fn stops() -> u64 {
@@ -46,6 +47,8 @@ pub(crate) struct Pause {
     pub(crate) paused_ns: u64,
     /// The part that the guest's clocks did not recover.
     pub(crate) lost_ns: u64,
+    /// `CLOCK_MONOTONIC` when QEMU restarted the guest's clocks.
+    pub(crate) ended_ns: u64,
 }
 
 /// Returns the most recent pause. QEMU restarts its clocks before its devices, so a device's request at a resume sees the
@@ -54,6 +57,7 @@ pub(crate) fn last_pause() -> Pause {
     Pause {
         paused_ns: LAST_PAUSED_NS.load(Ordering::Acquire),
         lost_ns: LAST_LOST_NS.load(Ordering::Acquire),
+        ended_ns: LAST_ENDED_NS.load(Ordering::Acquire),
     }
 }
 
@@ -145,6 +149,7 @@ pub(crate) fn read(site: usize, ticks: u64) -> u64 {
             page.note_start(paused_ns, lost_ns);
             LAST_PAUSED_NS.store(paused_ns, Ordering::Release);
             LAST_LOST_NS.store(lost_ns, Ordering::Release);
+            LAST_ENDED_NS.store(now.ns, Ordering::Release);
             timestamp.ticks
         }
         None => ticks,

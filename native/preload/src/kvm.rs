@@ -7,11 +7,15 @@
 //! debug exception (`cpu_pre_save`, target/i386/machine.c). Without it, KVM updates DR6 or CR2 itself before QEMU reads them.
 //! The device state has the same form in both cases. Only a nested guest needs the separate payload.
 //!
+//! After a short pause, it hides the capability to report that pause to the guest. QEMU asks for it at each resume
+//! (`kvmclock_vm_state_change`, hw/i386/kvm/clock.c), and would then wait for each vCPU's thread in turn.
+//!
 //! QEMU does not save all state of a vCPU. The library adds the rest to the vCPU's record, which the engine appends to the device
 //! state.
 
 mod apic_timer;
 mod events;
+pub(crate) mod kick;
 mod kvmclock;
 mod msrs;
 mod pit;
@@ -23,16 +27,13 @@ mod vcpu_cache;
 
 use std::ffi::{c_int, c_void};
 
-use kvm_bindings::KVM_CAP_EXCEPTION_PAYLOAD;
+use kvm_bindings::{KVM_CAP_COALESCED_MMIO, KVM_CAP_EXCEPTION_PAYLOAD, KVM_CAP_KVMCLOCK_CTRL};
 
 pub(crate) use self::run::RUN;
 use crate::clock;
 
-/// `KVM_CHECK_EXTENSION` and `KVM_KVMCLOCK_CTRL` of linux/kvm.h.
+/// `KVM_CHECK_EXTENSION` of linux/kvm.h.
 pub(crate) const CHECK_EXTENSION: u64 = kvm(0x03);
-const KVMCLOCK_CTRL: u64 = kvm(0xad);
-/// `KVM_CAP_COALESCED_MMIO`. Without it, QEMU does not coalesce port I/O either.
-const COALESCED_MMIO: usize = 15;
 
 /// The shortest pause that is reported to the guest. Linux resets its lockup detectors at each report, so a report at every
 /// checkpoint would disable them. No detector has a threshold below one second.
@@ -53,6 +54,15 @@ pub(crate) const fn kvm_writes<T>(number: u8) -> u64 {
     1 << 30 | (size_of::<T>() as u64) << 16 | kvm(number)
 }
 
+fn is_hidden(capability: usize) -> bool {
+    match u32::try_from(capability) {
+        // Without the first capability, QEMU does not coalesce port I/O either.
+        Ok(KVM_CAP_COALESCED_MMIO | KVM_CAP_EXCEPTION_PAYLOAD) => true,
+        Ok(KVM_CAP_KVMCLOCK_CTRL) => clock::last_pause().paused_ns < REPORTED_PAUSE_MIN_NS,
+        _ => false,
+    }
+}
+
 /// Passes an ioctl to the kernel, unless it is a KVM request that must be adjusted or omitted.
 ///
 /// # Safety
@@ -61,16 +71,13 @@ pub(crate) unsafe fn forward(descriptor: c_int, request: u64, argument: *mut c_v
     // SAFETY: the caller guarantees that `argument` is valid for `request`.
     unsafe {
         match request {
-            // KVM would queue some device writes, and QEMU does not flush that queue before it saves the devices.
-            CHECK_EXTENSION if argument.addr() == COALESCED_MMIO => 0,
-            CHECK_EXTENSION if argument.addr() == KVM_CAP_EXCEPTION_PAYLOAD as usize => 0,
+            CHECK_EXTENSION if is_hidden(argument.addr()) => 0,
             vcpu::CREATE_VCPU => vcpu::create(descriptor, argument),
             synic::ENABLE_CAP => {
                 // The argument starts with the number of the capability.
                 synic::note_capability(argument.cast::<u32>().read());
                 real(descriptor, request, argument)
             }
-            KVMCLOCK_CTRL if clock::last_pause().paused_ns < REPORTED_PAUSE_MIN_NS => 0,
             kvmclock::SET_CLOCK => kvmclock::set(descriptor, argument.cast()),
             pit::SET_PIT2 if pit::is_redundant(descriptor, argument.cast()) => 0,
             tsc::SET_MSRS => {

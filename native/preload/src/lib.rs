@@ -41,6 +41,7 @@ const VIDEO_VARIABLE: &CStr = c"KEMARI_PRELOAD_VIDEO";
 static CONSTRUCTOR: extern "C" fn() = init;
 
 extern "C" fn init() {
+    kvm::kick::original();
     if is_interpreter() {
         return;
     }

@@ -30,7 +30,7 @@ KEMARI_SELFTEST_FIRMWARE:
 .set .LDISK_STATUS, 0x710
 .set .LWRITE_BUFFER, 0x800
 .set .LLAST_WRITES, 0xa00           # one number for each sector
-.set .LPVCLOCK, 0x1000              # only KVM writes to this page
+.set .LPVCLOCK, {PVCLOCK}           # only KVM writes to this page
 .set .LXSAVE_AREA, 0x5000
 .set .LSTEAL_TIME, 0x6000           # and to this one
 .set .LTSC_TO_NS_FACTOR, .LPVCLOCK+24   # ns = (ticks << shift) * factor >> 32

@@ -40,6 +40,8 @@ pub const SENDS_SMI: usize = 0x591;
 pub const CHANGE_MSRS: usize = 0x592;
 /// Guest address of a byte that counts the MSRs that have accepted a change.
 pub const CHANGED_MSRS: usize = 0x593;
+/// Guest address of the `struct pvclock_vcpu_time_info` of vCPU 0.
+pub const PVCLOCK: usize = 0x1000;
 /// Guest address of up to 1,023 MSR indexes of four bytes each, followed by a zero.
 pub const MSR_LIST: usize = 0x7000;
 /// The guest address from which only vCPU 0 writes, and rarely twice to the same page.
@@ -79,6 +81,7 @@ global_asm!(
     CHANGE_MSRS = const CHANGE_MSRS,
     CHANGED_MSRS = const CHANGED_MSRS,
     MSR_LIST = const MSR_LIST,
+    PVCLOCK = const PVCLOCK,
     COLD_PAGES = const COLD_PAGES,
     TSC_SHIFT = const TSC_SHIFT,
     SECTORS = const SECTORS,

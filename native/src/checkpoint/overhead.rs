@@ -59,7 +59,7 @@ impl Overhead {
         self.last_pause = pause;
     }
 
-    /// Records the length of the last pause up to QEMU's resume event.
+    /// Records the length of the last pause up to the resume of the last vCPU.
     pub(super) fn record_whole_pause(&mut self, whole: Duration) {
         let lag = whole.saturating_sub(self.last_pause);
         update_average(&mut self.lag_s, lag.as_secs_f64(), SAMPLE_WEIGHT);

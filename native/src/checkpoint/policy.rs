@@ -195,7 +195,7 @@ impl Policy {
         self.runs = true;
     }
 
-    /// Records the length of the last checkpoint pause up to QEMU's resume event.
+    /// Records the length of the last checkpoint pause up to the resume of the last vCPU.
     pub fn record_whole_pause(&mut self, pause: Duration) {
         self.overhead.record_whole_pause(pause);
     }

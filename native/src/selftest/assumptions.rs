@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use kemari_selftest_guest::{HOLD_INPUT, Load, PIT, RTC, RTC_INDEX};
+use kemari_selftest_guest::{HOLD_INPUT, Load, PIT, PVCLOCK, RTC, RTC_INDEX};
 
 use super::results::{Blame, Check, Outcome, Results};
 use super::test_guest::TestGuest;
@@ -46,9 +46,13 @@ pub(super) fn check(test: &mut TestGuest, platform: &Platform, results: &mut Res
     if !wait::holds(|| !test.guest.clock.page().has_cached_vcpus()) {
         return Err(Check::VcpuState.failure("a resume did not call KVM_SET_REGS for every vCPU"));
     }
+    if !wait::holds(|| test.guest.clock.page().have_vcpus_resumed()) {
+        return Err(Check::VcpuState.failure("a resume did not call KVM_RUN for every vCPU"));
+    }
     check_privileges(test, results)?;
     check_clocks(test, is_kvm, results)?;
     if is_kvm {
+        check_pause_reports(test, results)?;
         check_coalesced_io(test, results)?;
     }
     check_inbound_packet(test)?;
@@ -129,6 +133,44 @@ fn check_clocks(test: &mut TestGuest, is_kvm: bool, results: &mut Results) -> Ou
         let ticks = || test.status().handled[PIT] - ticks_before;
         if !wait::holds(|| PIT_PERIOD * (ticks() + PERIODS / 2) >= first.during.end.elapsed()) {
             results.fail(Check::KvmTimers, "the guest has lost ticks of the PIT");
+        }
+    }
+    Ok(())
+}
+
+/// KVM reports a pause with `PVCLOCK_GUEST_STOPPED`. The guest must learn of a long pause, and of no short one.
+fn check_pause_reports(test: &mut TestGuest, results: &mut Results) -> Outcome {
+    const FLAGS: usize = PVCLOCK + 29;
+    const GUEST_STOPPED: u8 = 2;
+    const LONG_PAUSE: Duration = Duration::from_secs(1);
+    if device_state::kvmclock(&test.save(AfterSave::Resume, |_| Ok(()))?).is_none() {
+        return Ok(());
+    }
+    let is_reported = |test: &TestGuest| test.byte(FLAGS) & GUEST_STOPPED != 0;
+    for pause in [Duration::ZERO, LONG_PAUSE] {
+        // KVM delivers the report of an earlier pause when the vCPU runs.
+        let has_run = |test: &mut TestGuest| {
+            test.exchange(Load::Reading)?;
+            wait::rounds("the guest", || Ok(test.status()), |_| Check::Interrupts)?;
+            test.exchange(Load::Idle)
+        };
+        has_run(test)?;
+        let asked_at = Instant::now();
+        test.save(AfterSave::Resume, |test| {
+            (test.guest.ram).copy_in(FLAGS, &[test.byte(FLAGS) & !GUEST_STOPPED]);
+            thread::sleep(pause);
+            Ok(())
+        })?;
+        test.exchange(Load::Idle)?;
+        let was_short = asked_at.elapsed() < LONG_PAUSE;
+        has_run(test)?;
+        if was_short && is_reported(test) {
+            results.fail(Check::KvmTimers, "a short pause was reported to the guest");
+        } else if pause == LONG_PAUSE && !is_reported(test) {
+            results.fail(
+                Check::KvmTimers,
+                "a long pause was not reported to the guest",
+            );
         }
     }
     Ok(())

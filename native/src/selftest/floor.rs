@@ -30,6 +30,9 @@ pub fn pause(guest: &mut Guest, state: &mut [u8]) -> Result<Option<[Duration; 3]
     guest.confirm_state()?;
     let stopped_at = event_time(guest, |event| matches!(event, GuestEvent::Stopped(_)))?;
     let resumed_at = event_time(guest, |event| matches!(event, GuestEvent::Resumed(_)))?;
+    let page = guest.clock.page();
+    wait::holds(|| page.have_vcpus_resumed());
+    let resumed_at = resumed_at + Duration::from_nanos(page.resume_lag_ns());
     let moments = [paused_at, stopped_at, saved_at, resumed_at];
     let part = |index: usize| moments[index + 1].duration_since(moments[index]).ok();
     let parts = part(0).zip(part(1)).zip(part(2));

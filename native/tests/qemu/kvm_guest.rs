@@ -156,15 +156,15 @@ impl Scenario {
 }
 
 /// Connections that must survive every event but the reboot.
-struct Clients {
-    traffic: Traffic,
+pub struct Clients {
+    pub traffic: Traffic,
     writes: WriteVerifier,
     clocks: GuestClocks,
     last_reading: Reading,
 }
 
 impl Clients {
-    fn connect() -> Self {
+    pub fn connect() -> Self {
         let (traffic, mut clocks) = (Traffic::start(), GuestClocks::watch());
         Self {
             traffic,
@@ -175,7 +175,7 @@ impl Clients {
     }
 
     /// Asserts that `event` has lost no reply, no confirmed write on any of `disks` and no time.
-    fn verify(&mut self, event: &str, disks: &[PathBuf]) {
+    pub fn verify(&mut self, event: &str, disks: &[PathBuf]) {
         println!("verifying the guest after: {event}");
         self.traffic.wait_progress(8);
         self.writes.write(3);

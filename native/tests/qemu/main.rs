@@ -42,6 +42,7 @@ mod kvm_internal_error;
 mod kvm_log;
 mod kvm_stress;
 mod kvm_swap;
+mod kvm_upgrade;
 mod large;
 mod link;
 mod media;

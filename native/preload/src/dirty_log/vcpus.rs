@@ -7,9 +7,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-/// QEMU's `SIG_IPI`. Its handler makes `KVM_RUN` return, even if the signal precedes that request (`kvm_ipi_signal`,
-/// accel/kvm/kvm-all.c).
-const KICK: c_int = libc::SIGUSR1;
+use crate::kvm::kick::KICK;
+
 const KICK_INTERVAL: Duration = Duration::from_micros(50);
 
 struct Vcpu {

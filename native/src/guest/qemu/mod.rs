@@ -17,6 +17,7 @@ pub mod probe;
 mod process;
 pub mod qmp;
 mod repair;
+mod resume;
 pub(super) mod spawn;
 mod supplement;
 mod test_restore;

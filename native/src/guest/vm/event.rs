@@ -19,7 +19,7 @@ pub enum GuestEvent {
     Ejected,
     /// The vCPUs stopped at this Unix time.
     Stopped(Duration),
-    /// The vCPUs resumed at this Unix time.
+    /// The last vCPU resumed at this Unix time.
     Resumed(Duration),
     /// The incoming device state has been loaded.
     Loaded,

@@ -17,6 +17,8 @@ use serde_json::{Value, json};
 use super::client::Traffic;
 use super::{Lab, debian_image, eventually, guest_image, kvm, pc_image, preload, tpm_image};
 
+const PROGRAM: &str = env!("CARGO_BIN_EXE_kemari-engine");
+
 /// The specification of node 1 or 2, with this machine's paths.
 pub fn spec(lab: &Lab, node: u8) -> Value {
     booting(bare_spec(lab, node), &guest_image())
@@ -143,8 +145,19 @@ impl Engine {
 
     /// Like [`Self::start`], with further environment variables.
     pub fn start_with(spec: &Value, variables: &[(&str, &str)]) -> Self {
+        Self::start_program(Path::new(PROGRAM), spec, variables)
+    }
+
+    /// Starts the engine and the preload library in `dist`, which is the build of a release.
+    pub fn start_release(dist: &Path, spec: &Value) -> Self {
+        let mut spec = spec.clone();
+        spec["preload"] = json!(dist.join("libkemari_qemu.so"));
+        Self::start_program(&dist.join("kemari-engine"), &spec, &[])
+    }
+
+    fn start_program(program: &Path, spec: &Value, variables: &[(&str, &str)]) -> Self {
         Self::remove_socket(spec);
-        let mut engine = Self::spawn_with(spec, variables);
+        let mut engine = Self::spawn_with(program, spec, variables);
         eventually("the engine answers on its control socket", || {
             if let Ok(Some(status)) = engine.child.try_wait() {
                 panic!("{} ended ({status}): {}", engine.name, engine.last_line());
@@ -168,10 +181,10 @@ impl Engine {
 
     /// Like [`Self::spawn`], but keeps any existing file at the control socket path.
     pub fn spawn_beside(spec: &Value) -> Self {
-        Self::spawn_with(spec, &[])
+        Self::spawn_with(Path::new(PROGRAM), spec, &[])
     }
 
-    fn spawn_with(spec: &Value, variables: &[(&str, &str)]) -> Self {
+    fn spawn_with(program: &Path, spec: &Value, variables: &[(&str, &str)]) -> Self {
         let path = |value: &Value| PathBuf::from(value.as_str().expect("a path"));
         let folder = path(&spec["runtime_dir"]);
         let socket = path(&spec["control_socket"]);
@@ -179,7 +192,7 @@ impl Engine {
         let file = folder.join("spec.json");
         fs::write(&file, spec.to_string()).expect("write the specification");
         let log = folder.join("log");
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kemari-engine"));
+        let mut command = Command::new(program);
         let stderr = File::options().create(true).append(true).open(&log);
         command
             .arg("--spec")

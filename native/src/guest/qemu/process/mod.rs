@@ -45,6 +45,7 @@ use crate::guest::qemu::monitor::state_gate::StateGate;
 use crate::guest::qemu::monitor::{Monitor, StateTrailer};
 use crate::guest::qemu::net_sockets;
 use crate::guest::qemu::output::QemuLog;
+use crate::guest::qemu::resume::ResumeDelay;
 use crate::guest::qemu::spawn::Backends;
 use crate::guest::qemu::supplement::Supplement;
 use crate::guest::qemu::test_restore::QemuTestRestore;
@@ -88,6 +89,7 @@ pub struct Guest {
     state_trailer: Option<StateTrailer>,
     /// The number of KVM internal errors before the last checkpoint.
     internal_errors: u64,
+    resume_delay: ResumeDelay,
     /// The guest's clocks.
     pub clock: GuestClock,
     vcpus: Vcpus,
@@ -223,6 +225,7 @@ impl Guest {
             supplement: Supplement::default(),
             state_trailer: None,
             internal_errors: 0,
+            resume_delay: ResumeDelay::default(),
             clock,
             vcpus: Vcpus::default(),
             tracker_handles: launched.tracker_handles,

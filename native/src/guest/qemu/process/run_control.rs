@@ -51,7 +51,7 @@ impl RunControl for Guest {
     }
 
     fn next_event(&mut self) -> Option<GuestEvent> {
-        self.monitor.next_event()
+        (self.resume_delay).next(self.clock.page(), || self.monitor.next_event())
     }
 
     fn exit_error(&mut self) -> GuestError {

@@ -181,7 +181,7 @@ impl<P: Ports> Execution<P> {
         })
     }
 
-    /// Arms the pause measurement, which QEMU's resume event completes. Long pauses with other causes are not measured.
+    /// Arms the pause measurement, which the resume event completes. Long pauses with other causes are not measured.
     pub fn time_pause(&mut self, pause: &Pause) {
         if !self.lifecycle.is_halted()
             && self.lifecycle.crash().is_none()
