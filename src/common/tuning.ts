@@ -16,6 +16,8 @@ export const tuning = v.strictObject({
   freeze_timeout_ms: integer(...ranges.freeze_timeout_ms),
   flush: v.picklist(['strict', 'memory'], 'must be strict or memory'),
   resync_mib_per_s: integer(...ranges.resync_mib_per_s),
+  /** Absent if it is true, because an engine of release 0.7.0 rejects the field. */
+  references: v.exactOptional(v.boolean()),
 });
 
 export type Tuning = v.InferOutput<typeof tuning>;

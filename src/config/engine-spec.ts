@@ -204,5 +204,6 @@ export function tuningOf(values: ParameterValues): Tuning {
     freeze_timeout_ms: values.freeze_timeout / MS,
     flush: values.flush,
     resync_mib_per_s: values.resync_rate,
+    ...(!values.references && { references: false }),
   };
 }

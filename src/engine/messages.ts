@@ -188,6 +188,8 @@ export const engineStatus = v.object({
         ...{ pauses: count, pause_us: count, releases: count, output_delay_us: count, crashes: count },
         // These are absent for an engine of release 0.4.0.
         ...{ resets: v.optional(count), delays: v.optional(delays) },
+        // In blocks of 4 KiB. Absent for an engine of release 0.7.0.
+        references: v.optional(v.object({ sent: count, read_blocks: count })),
       }),
     ),
     null,

@@ -28,9 +28,10 @@ export function describeInstance(status: InstanceStatus, isVerbose = false): str
     .join('\n');
 }
 
+const mebibytes = (bytes: number): string => `${Math.round(bytes / 1_048_576)} MiB`;
+
 /** Formats the progress of the initial sync. */
 function describeProgress(progress: NonNullable<ReportedEngineStatus['sync_progress']>): string {
-  const mebibytes = (bytes: number): string => `${Math.round(bytes / 1_048_576)} MiB`;
   const { remaining_seconds: seconds, brake_percent: brake } = progress;
   return [
     `${progress.percent}%`,
@@ -46,6 +47,14 @@ function describeScrub(scrub: NonNullable<ReportedEngineStatus['scrub']>): strin
   const percent = Math.floor((100 * scrub.compared_pages) / scrub.pages);
   if (scrub.pass_ended_ms === null) return `the first pass is at ${percent}%`;
   return `the last pass ended at ${formatTimestamp(scrub.pass_ended_ms)}; the next is at ${percent}%`;
+}
+
+function referenceRows({ role, totals, tuning }: ReportedEngineStatus): Row[] {
+  if (role !== 'primary' || totals?.references === undefined) return [];
+  if (tuning.references === false) return [detail('references', 'off')];
+  const { sent, read_blocks } = totals.references;
+  const [saved, read] = [mebibytes(sent * 4096), mebibytes(read_blocks * 4096)];
+  return [detail('references', `${sent} sent instead of ${saved}; the secondary has read ${read} for them`)];
 }
 
 function describeDrive(drive: Drive): string {
@@ -110,7 +119,7 @@ function engineRows(engine: ReportedEngineStatus, since: number | null | undefin
     ]);
   if (engine.compare) rows.push(['sync mode', describeCompare(engine.compare)]);
   if (engine.follower !== undefined) rows.push(['follower', engine.follower]);
-  rows.push(detail('checkpoints', String(engine.checkpoints)));
+  rows.push(detail('checkpoints', String(engine.checkpoints)), ...referenceRows(engine));
   if (engine.scrub) rows.push(['scrub', describeScrub(engine.scrub)]);
   if (pause) rows.push(detail('pause', `p50 ${pause.p50} us, p99 ${pause.p99} us`));
   const waits = pausedFor.get(engine.paused_for ?? '');

@@ -207,6 +207,14 @@ take precedence. 100 disables the limit.`,
     long: `Compression algorithm for checkpoints. Data that does not shrink is sent uncompressed. With "auto", the
 primary measures which choice is fastest on this network.`,
   }),
+  references: parameter({
+    group: 'checkpoints',
+    kind: flag,
+    fallback: 'true',
+    short: 'Refer to blocks that the secondary already has',
+    long: `If true, a checkpoint omits disk data that the secondary has in its replica or can read from its own disks. If false,
+all data crosses the sync link. That saves CPU time on both nodes, and reads on the secondary.`,
+  }),
   epoch_age: parameter({
     group: 'checkpoints',
     kind: milliseconds(...ranges.max_epoch_age_ms),

@@ -39,6 +39,22 @@ test('reload applies new values to the engine and saves them', async () => {
   expect(JSON.parse(await readFile(host.paths.launch, 'utf8'))).toMatchObject({ log_level: 'debug' });
 });
 
+test('a reload names references only to turn them off or on again', async () => {
+  const host = await Host.create({ status: inSync });
+  await host.run('start');
+  for (const more of [{}, { OCF_RESKEY_references: 'false' }, {}])
+    expect(await host.run('reload-agent', { ...other, ...more })).toMatchObject({
+      code: 0,
+      reason: undefined,
+    });
+  const given = (await host.journal()).filter((line) => line.includes('configure'));
+  expect(given.map((line) => (JSON.parse(line) as { tuning: unknown }).tuning)).toEqual([
+    tuning,
+    { ...tuning, references: false },
+    { ...tuning, references: true },
+  ]);
+});
+
 test.each(['engine', 'supervisor'] as const)(
   'reload waits for a stalled %s for at most a third of its timeout, and the values apply later',
   async (name) => {

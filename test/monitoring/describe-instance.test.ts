@@ -125,3 +125,15 @@ test('an error that the note repeats stands once', () => {
   expect(describeInstance({ ...status, monitor }).match(/cannot reach n2/g)).toHaveLength(1);
   expect(describeInstance(status)).toMatch(/last error +cannot reach n2/);
 });
+
+test('a verbose status counts the references of a primary', () => {
+  const text = (engine: ReportedEngineStatus, isVerbose = true) => describeInstance({ engine }, isVerbose);
+  expect(text(primary)).toContain(
+    'references   25600 sent instead of 100 MiB; the secondary has read 120 MiB for them',
+  );
+  expect(text({ ...primary, tuning: { ...primary.tuning, references: false } })).toContain(
+    'references   off',
+  );
+  expect(text(primary, false)).not.toContain('references');
+  expect(text(secondary)).not.toContain('references');
+});

@@ -22,6 +22,7 @@ test('missing and empty parameters use their defaults', () => {
     interval: 20_000,
     paused_max: 75,
     compression: 'auto',
+    references: true,
     epoch_age: 100_000,
     has_epoch_age: false,
     epoch_mib: 16,

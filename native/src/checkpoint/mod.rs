@@ -29,5 +29,5 @@ pub use reference_index::ReferenceIndex;
 pub use scrub_pace::ScrubPace;
 pub use slowdown::{Slowdown, SlowdownCause};
 pub use staging::Staging;
-pub use statistics::{Part, Statistics, Stopwatch};
+pub use statistics::{Part, ReferenceCounts, Statistics, Stopwatch};
 pub use tuning::{Commit, Compression, Flush, SyncMode, Tuning, TuningChange, TuningError};

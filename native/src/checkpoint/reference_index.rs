@@ -17,6 +17,8 @@ type Entry = [u32; 2];
 /// What the primary knows about the sources of one connection.
 #[derive(Debug)]
 pub struct ReferenceIndex {
+    /// Whether checkpoints use the index.
+    pub is_on: bool,
     hasher: BlockHasher,
     pages: usize,
     numbering: Numbering,
@@ -41,6 +43,7 @@ impl ReferenceIndex {
         let numbering = Numbering::new(offer);
         let sources = pages + numbering.size();
         Self {
+            is_on: true,
             hasher: BlockHasher::new(offer.key),
             pages,
             numbering,

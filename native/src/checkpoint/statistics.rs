@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
+use serde::{Deserialize, Serialize};
 
 use super::delays::Delays;
 
@@ -95,6 +96,16 @@ impl Durations {
     }
 }
 
+/// What references have saved and cost, in blocks of 4 KiB.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ReferenceCounts {
+    /// The pages and written blocks that were sent as references.
+    pub sent: u64,
+    /// The blocks that the secondary was asked to read from its disks.
+    pub read_blocks: u64,
+}
+
 /// Checkpoint counters and histograms.
 #[derive(Debug)]
 pub struct Statistics {
@@ -108,6 +119,8 @@ pub struct Statistics {
     resets: (u64, Option<Instant>),
     /// The waits for the secondary that took too long.
     pub delays: Delays,
+    /// The references since the engine's start.
+    pub references: ReferenceCounts,
     pause_us: Histogram<u32>,
     parts_us: [Histogram<u32>; Part::ALL.len()],
     epoch_us: Histogram<u32>,
@@ -130,6 +143,7 @@ impl Statistics {
             crashes: 0,
             resets: (0, None),
             delays: Delays::default(),
+            references: ReferenceCounts::default(),
             pause_us: histogram(LARGEST_US),
             parts_us: std::array::from_fn(|_| histogram(LARGEST_US)),
             epoch_us: histogram(LARGEST_US),

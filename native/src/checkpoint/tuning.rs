@@ -77,6 +77,13 @@ pub struct Tuning {
     pub flush: Flush,
     /// Rate limit of the initial sync, in MiB/s. 0 disables the limit.
     pub resync_mib_per_s: u32,
+    /// Whether checkpoints refer to blocks that the secondary has. Earlier releases reject the field, so the default is omitted.
+    #[serde(default = "on", skip_serializing_if = "Clone::clone")]
+    pub references: bool,
+}
+
+const fn on() -> bool {
+    true
 }
 
 /// A partial update of the settings.
@@ -110,6 +117,9 @@ pub struct TuningChange {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[expect(missing_docs, reason = "documented on the first field")]
     pub resync_mib_per_s: Option<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[expect(missing_docs, reason = "documented on the first field")]
+    pub references: Option<bool>,
 }
 
 /// A setting is out of range.
@@ -188,6 +198,7 @@ impl Tuning {
             freeze_timeout_ms: change.freeze_timeout_ms.unwrap_or(self.freeze_timeout_ms),
             flush: change.flush.unwrap_or(self.flush),
             resync_mib_per_s: change.resync_mib_per_s.unwrap_or(self.resync_mib_per_s),
+            references: change.references.unwrap_or(self.references),
         };
         changed.check().map(|()| changed)
     }
@@ -230,6 +241,7 @@ mod tests {
         freeze_timeout_ms: 60_000,
         flush: Flush::Strict,
         resync_mib_per_s: 0,
+        references: true,
     };
 
     #[test]

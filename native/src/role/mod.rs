@@ -203,6 +203,7 @@ impl<P: Ports> Engine<P> {
                 crashes: self.statistics.crashes(),
                 resets: self.statistics.resets(),
                 delays: self.statistics.delays,
+                references: self.statistics.references,
             };
             status.promotion_us = self.promotion;
         });

@@ -161,6 +161,19 @@ impl Cluster {
         assert_eq!(run(command), "");
         (sent() - before) / FILE_BYTES as f64
     }
+
+    /// The references and the secondary's reads while the guest runs `command`, in blocks.
+    fn references(&self, command: &str) -> [u64; 2] {
+        let counts = || {
+            run("sleep 0.3");
+            let counts = &self.engines[0].status()["totals"]["references"];
+            ["sent", "read_blocks"].map(|name| counts[name].as_u64().expect("a count"))
+        };
+        let before = counts();
+        assert_eq!(run(command), "");
+        let after = counts();
+        [after[0] - before[0], after[1] - before[1]]
+    }
 }
 
 /// The guest's loop over the files.
@@ -253,6 +266,40 @@ fn scans_and_writes_of_known_blocks_become_references() {
         let write = "dd status=none if=/new of=/dev/vda bs=1M seek=64 conv=fsync";
         let ratio = cluster.bytes_ratio(write);
         assert!(ratio < 0.3, "{ratio}");
+    });
+}
+
+#[test]
+fn the_secondary_skips_the_reads_into_a_reused_buffer() {
+    in_guest_lab(|lab| {
+        let cluster = Cluster::start(lab, Disk::Raw);
+        // A slow guest must also fill its buffer many times in each epoch.
+        let mut limits = cluster.specs[0]["limits"].clone();
+        limits["max_epoch_age_ms"] = json!(2000);
+        limits["idle_epoch_age_ms"] = json!(2000);
+        (cluster.engines[0].command(json!({"command": "set-limits", "limits": limits})))
+            .expect("set-limits");
+        let backup = "dd status=none if=/dev/vda of=/dev/null bs=1M count=64 iflag=direct";
+        let [_, read] = cluster.references(&[backup; 4].join("; "));
+        let blocks = (4 * FILES * FILE_BYTES / 4096) as u64;
+        assert!(read > 0 && read < blocks / 4, "{read} of {blocks}");
+    });
+}
+
+#[test]
+fn references_can_be_turned_off_and_on() {
+    in_guest_lab(|lab| {
+        let cluster = Cluster::start(lab, Disk::Raw);
+        let copy = "dd status=none if=/dev/vda of=/pool bs=1M count=8 iflag=direct; \
+                    dd status=none if=/pool of=/dev/vda bs=1M seek=64 conv=fsync";
+        for is_on in [true, false, true] {
+            let change = json!({"command": "configure", "tuning": {"references": is_on}});
+            cluster.engines[0].command(change).expect("configure");
+            let counts = cluster.references(copy);
+            assert_eq!(counts.map(|count| count > 0), [is_on; 2], "{counts:?}");
+        }
+        assert_eq!(cluster.engines[0].verify_memory(), 0);
+        assert_eq!(cluster.engines[0].status()["peer"]["connections"], 1);
     });
 }
 

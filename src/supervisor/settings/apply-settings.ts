@@ -43,7 +43,7 @@ const GROUPS: readonly Group[] = [
     names: [
       'sync_mode',
       ...(['commit', 'interval', 'latency_budget', 'paused_max', 'compression'] as const),
-      ...(['freeze_timeout', 'flush', 'resync_rate'] as const),
+      ...(['freeze_timeout', 'flush', 'resync_rate', 'references'] as const),
     ],
     apply: ({ engine }, values) => engine.setTuning(tuningOf(values)),
   },

@@ -31,8 +31,10 @@ export class LiveEngine {
     return readSpec(this.#parts.paths);
   }
 
-  setTuning(tuning: Tuning): Promise<void> {
-    return this.#change({ tuning }, (engine) => engine.configure(tuning));
+  async setTuning(tuning: Tuning): Promise<void> {
+    // The engine keeps each setting that a command omits.
+    const restored = (await this.spec()).tuning.references === false && { references: true };
+    await this.#change({ tuning }, (engine) => engine.configure({ ...restored, ...tuning }));
   }
 
   setLimits(limits: EngineSpec['limits']): Promise<void> {
@@ -81,7 +83,7 @@ export class LiveEngine {
   async #send(send: (engine: EngineClient) => Promise<void>): Promise<void> {
     const { paths, launch } = this.#parts;
     await withEngine(paths.engine_socket, send).catch((error: unknown) => {
-      const isUnknown = error instanceof EngineRefusal && error.message.includes('unknown variant `set-');
+      const isUnknown = error instanceof EngineRefusal && /unknown (variant `set-|field)/.test(error.message);
       throw isUnknown ? new AgentError('refused', olderReleaseReason(launch.node)) : error;
     });
   }

@@ -36,6 +36,7 @@ export const VALUES: Readonly<Record<ParameterName, Values>> = {
   latency_budget: { lasting: ['0', '20ms'] },
   interval: { lasting: ['10ms', '50ms'] },
   paused_max: { lasting: ['50', '100'] },
+  references: { lasting: ['false'] },
   compression: { lasting: ['off', 'lz4', 'zstd'] },
   epoch_age: { lasting: ['200ms', '1s'] },
   epoch_mib: { lasting: ['8', '64'] },

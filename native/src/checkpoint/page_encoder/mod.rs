@@ -159,7 +159,7 @@ impl PageEncoder {
                 cache,
                 digests,
                 creates_digests,
-                references: self.references.as_ref(),
+                references: self.references.as_ref().filter(|index| index.is_on),
                 codec,
             };
             filling.resize_with(filling.len().max(width), Lane::default);

@@ -25,6 +25,7 @@ pub(super) fn tuning(sync_mode: SyncMode) -> Tuning {
         freeze_timeout_ms: 0,
         flush: Flush::Strict,
         resync_mib_per_s: 0,
+        references: true,
     }
 }
 

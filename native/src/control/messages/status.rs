@@ -241,6 +241,9 @@ pub struct Totals {
     /// The waits for the secondary that took too long.
     #[serde(default)]
     pub delays: Delays,
+    /// The references that this engine has sent as a primary.
+    #[serde(default)]
+    pub references: crate::checkpoint::ReferenceCounts,
 }
 
 /// How long the last promotion took, microseconds.

@@ -42,6 +42,7 @@ pub(in super::super) fn status() -> Status {
             freeze_timeout_ms: 60_000,
             flush: Flush::Strict,
             resync_mib_per_s: 0,
+            references: true,
         },
         qemu_pid: None,
     })

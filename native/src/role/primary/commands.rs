@@ -80,6 +80,7 @@ impl<P: Ports> Primary<P> {
                 let configured = engine.configure(&tuning);
                 self.guest.policy.retune(engine.tuning);
                 self.capture.set_compression(engine.tuning.compression);
+                self.capture.switch_references(engine, self.guest.disks());
                 if let Some(initial_sync) = &mut self.initial_sync {
                     initial_sync.retune(engine.now());
                 }

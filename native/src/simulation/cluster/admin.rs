@@ -120,6 +120,7 @@ impl Cluster {
             ),
             freeze_timeout_ms: Some([0, 1, 300, 5000][rng.usize(0..4)]),
             flush: Some([Flush::Strict, Flush::Memory][rng.usize(0..2)]),
+            references: Some(!self.commands.is_multiple_of(4)),
             ..TuningChange::default()
         });
         if self.world.compare.is_some() {

@@ -3,13 +3,16 @@
 //! The secondary returns the digests of what it has read. A lagging or corrupted disk replica therefore only causes misses. The
 //! reads that QEMU drains in a pause have no answer yet, so the primary waits for them before it encodes a large checkpoint. That wait
 //! lasts no longer than the pages would take on the link. If it fails twice in a row, the primary requests no reads for a while.
+//!
+//! A guest that reuses its buffers, as a backup does, reads many more blocks than a checkpoint has pages. The reads beyond the
+//! expected number therefore wait for the checkpoint, which requests only the last ones.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::Checkpoints;
 use crate::checkpoint::ReferenceIndex;
-use crate::disk::{BulkLog, DiskRead, Storage};
+use crate::disk::{DiskRead, Storage};
 use crate::limits::PAGE_BYTES;
 use crate::role::primary::{Engine, Ports};
 use crate::wire::limits::MAX_RAW_PAGES_PER_FRAME;
@@ -24,6 +27,8 @@ const WAIT_MAX: Duration = Duration::from_millis(50);
 const ANSWER_TIME_MAX: Duration = Duration::from_millis(100);
 /// The rest lasts this many times as long as the last wait.
 const REST_FACTOR: u32 = 16;
+/// During an epoch, the secondary reads at most this many blocks for each page that the checkpoint is expected to have.
+const BLOCKS_PER_EXPECTED_PAGE: usize = 2;
 
 /// The requests on the current link.
 #[derive(Debug, Default)]
@@ -32,6 +37,8 @@ pub(super) struct DiskReads {
     unanswered: BTreeMap<u64, (usize, Instant)>,
     /// Earlier requests belong to checkpoints that have been sent.
     epoch_starts_at: u64,
+    /// The blocks that the running epoch has taken from the log.
+    epoch_blocks: usize,
     has_wait_failed: bool,
     rests_until: Option<Instant>,
 }
@@ -77,15 +84,36 @@ fn requests_for(read: &DiskRead) -> impl Iterator<Item = ReadRequest> {
 }
 
 impl<P: Ports> Checkpoints<'_, P> {
-    /// Sends the guest's new reads to the secondary, unless its disks are far behind.
-    pub fn request_reads(&mut self, engine: &Engine<P>) {
+    /// Sends the new reads of the running epoch to the secondary, as far as its checkpoint is likely to need them.
+    pub fn request_reads(&mut self, engine: &mut Engine<P>) {
+        if self.capture.encoder.references.is_none() {
+            return;
+        }
+        let allowed = BLOCKS_PER_EXPECTED_PAGE * self.capture.expected_pages();
+        let epoch_blocks = &mut self.capture.disk_reads.epoch_blocks;
+        let bytes = (allowed.saturating_sub(*epoch_blocks) * PAGE_BYTES) as u64;
+        let reads = (self.guest.disks()).with_bulk_log(|log| log.take_reads(bytes));
+        let requests = reads.iter().flat_map(requests_for);
+        *epoch_blocks += requests.map(|it| usize::from(it.blocks)).sum::<usize>();
+        self.request(engine, &reads);
+    }
+
+    /// Sends the remaining reads of the captured epoch that its pages can still hold.
+    pub(super) fn request_last_reads(&mut self, engine: &mut Engine<P>) {
+        self.capture.disk_reads.epoch_blocks = 0;
+        let bytes = (self.capture.last_pages * PAGE_BYTES) as u64;
+        let reads = (self.guest.disks()).with_bulk_log(|log| log.take_last_sealed_reads(bytes));
+        self.request(engine, &reads);
+    }
+
+    /// Drops `reads` if the secondary's disks are far behind.
+    fn request(&mut self, engine: &mut Engine<P>, reads: &[DiskRead]) {
         let (state, Some(index)) = (
             &mut self.capture.disk_reads,
             &mut self.capture.encoder.references,
         ) else {
             return;
         };
-        let reads = self.guest.disks().with_bulk_log(BulkLog::take_reads);
         if reads.is_empty() || state.is_disk_slow(engine.now()) {
             return;
         }
@@ -98,6 +126,7 @@ impl<P: Ports> Checkpoints<'_, P> {
                 break;
             };
             state.unanswered.insert(first, (blocks, engine.now()));
+            engine.statistics.references.read_blocks += blocks as u64;
             (self.peer).queue(
                 ControlKind::ReadRequest,
                 self.guest.generation(),

@@ -95,7 +95,7 @@ impl<P: Ports> Checkpoints<'_, P> {
         );
         let before = link.outgoing.bytes_encoded();
         link.encoder().disk_writes_with(in_flight.writes(), |data| {
-            let Some(index) = index else {
+            let Some(index) = index.as_mut().filter(|index| index.is_on) else {
                 return Vec::new();
             };
             let digests = match hashed.remove(&identity(data)) {

@@ -23,9 +23,17 @@ impl Capture {
         let pages = self.pending.capacity();
         if engine.ports.has_spare_memory(ReferenceIndex::bytes(pages)) {
             self.encoder.references = Some(ReferenceIndex::new(&offer, pages));
-            disks.with_bulk_log(|log| log.restart(offer.window_blocks > 0));
+            self.switch_references(engine, disks);
         }
         true
+    }
+
+    /// Applies the setting `references`. While it is off, the index only forgets the pages that change.
+    pub fn switch_references<P: Ports>(&mut self, engine: &Engine<P>, disks: &impl Storage) {
+        if let Some(index) = &mut self.encoder.references {
+            index.is_on = engine.tuning.references;
+            disks.with_bulk_log(|log| log.restart(index.is_on && index.window().size() > 0));
+        }
     }
 
     /// Handles `ReadDigests` for the blocks from number `first` on.

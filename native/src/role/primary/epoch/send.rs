@@ -103,7 +103,7 @@ impl<P: Ports> Checkpoints<'_, P> {
 
     /// Encodes the rest of the transaction after the pause. `all` means that no pages were sent during the pause.
     pub(super) fn send_staged(&mut self, engine: &mut Engine<P>, all: bool) -> Result<(), Failure> {
-        self.request_reads(engine);
+        self.request_last_reads(engine);
         let wait = self.wait_for_reads(engine);
         // QEMU must have finished its save before the engine can wait, or serve the guest between the batches.
         if self.capture.staged_pages() > SHORT_MAX_BATCHES * engine.sizes.batch_pages
@@ -164,6 +164,7 @@ impl<P: Ports> Checkpoints<'_, P> {
             if let Some(bytes) = self.output.record_commit(end) {
                 let early_bytes = std::mem::take(&mut self.capture.early_writes.sent_bytes);
                 engine.statistics.record_transaction(bytes + early_bytes);
+                engine.statistics.references.sent += self.capture.costs.encoded.references as u64;
                 self.peer.delay.sent(bytes, engine.now());
             }
         }
