@@ -54,7 +54,7 @@ function referenceRows({ role, totals, tuning }: ReportedEngineStatus): Row[] {
   if (tuning.references === false) return [detail('references', 'off')];
   const { sent, read_blocks } = totals.references;
   const [saved, read] = [mebibytes(sent * 4096), mebibytes(read_blocks * 4096)];
-  return [detail('references', `${sent} sent instead of ${saved}; the secondary has read ${read} for them`)];
+  return [detail('references', `${sent} sent instead of ${saved}; the secondary was asked to read ${read}`)];
 }
 
 function describeDrive(drive: Drive): string {

@@ -129,7 +129,7 @@ test('an error that the note repeats stands once', () => {
 test('a verbose status counts the references of a primary', () => {
   const text = (engine: ReportedEngineStatus, isVerbose = true) => describeInstance({ engine }, isVerbose);
   expect(text(primary)).toContain(
-    'references   25600 sent instead of 100 MiB; the secondary has read 120 MiB for them',
+    'references   25600 sent instead of 100 MiB; the secondary was asked to read 120 MiB',
   );
   expect(text({ ...primary, tuning: { ...primary.tuning, references: false } })).toContain(
     'references   off',

@@ -136,6 +136,10 @@ pub(crate) fn read(site: usize, ticks: u64) -> u64 {
     });
     match reading.flatten() {
         Some((Reading::Stopped(_), timestamp)) => {
+            // For a vCPU that has not run since the last start, the previous pause has lasted until now.
+            if page.stopped_since_ns().is_none() && !page.have_vcpus_resumed() {
+                page.note_vcpu_resumed(now.ns.saturating_sub(last_pause().ended_ns));
+            }
             page.note_stop(timestamp.ns);
             STOPS.fetch_add(1, Ordering::Relaxed);
             timestamp.ticks

@@ -17,7 +17,7 @@ type Entry = [u32; 2];
 /// What the primary knows about the sources of one connection.
 #[derive(Debug)]
 pub struct ReferenceIndex {
-    /// Whether checkpoints use the index.
+    /// Whether checkpoints use the index. A new index is off.
     pub is_on: bool,
     hasher: BlockHasher,
     pages: usize,
@@ -43,7 +43,7 @@ impl ReferenceIndex {
         let numbering = Numbering::new(offer);
         let sources = pages + numbering.size();
         Self {
-            is_on: true,
+            is_on: false,
             hasher: BlockHasher::new(offer.key),
             pages,
             numbering,

@@ -76,12 +76,13 @@ describe('under nested KVM', { timeout: (HOST_VM_TIMEOUT_S + 60) * 1000 }, () =>
   });
 
   test.for([
-    { request: 'KVM_SET_CLOCK', check: 'kvm-timers' },
-    { request: 'KVM_CHECK_EXTENSION', check: 'coalesced-io' },
-    { request: 'KVM_GET_REGS', check: 'vcpu-state' },
-    { request: 'KVM_SET_VCPU_EVENTS', check: 'init-signal' },
-    { request: 'KVM_SET_MSRS', check: 'tsc' },
-  ])('$check fails if $request bypasses the preload library', async ({ request, check }) => {
+    { request: 'KVM_SET_CLOCK', checks: ['kvm-timers'] },
+    { request: 'KVM_CHECK_EXTENSION', checks: ['kvm-timers', 'coalesced-io'] },
+    { request: 'KVM_GET_REGS', checks: ['vcpu-state'] },
+    { request: 'KVM_RUN', checks: ['vcpu-state'] },
+    { request: 'KVM_SET_VCPU_EVENTS', checks: ['init-signal'] },
+    { request: 'KVM_SET_MSRS', checks: ['tsc'] },
+  ])('the selftest fails if $request bypasses the preload library', async ({ request, checks }) => {
     const folder = await temporaryFolder();
     const [library, emulator] = [join(folder, 'bypass.so'), join(folder, 'qemu')];
     const source = join(PROJECT, 'test/scenarios/selftest/bypass.c');
@@ -90,8 +91,8 @@ describe('under nested KVM', { timeout: (HOST_VM_TIMEOUT_S + 60) * 1000 }, () =>
     await writeFile(emulator, script, { mode: 0o755 });
     const file = await domainFile('pc-q35-7.2', '', `<emulator>${emulator}</emulator>`, 'qemu64');
     const shares = ['--share', folder, '--share', dirname(file)];
-    expect(checksWith(await inHostVm(`${INSTALL}; ${SELFTEST} ${file}`, ...shares), 'failed')).toEqual([
-      check,
-    ]);
+    expect(checksWith(await inHostVm(`${INSTALL}; ${SELFTEST} ${file}`, ...shares), 'failed')).toEqual(
+      checks,
+    );
   });
 });

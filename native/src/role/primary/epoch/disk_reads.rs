@@ -29,6 +29,8 @@ const ANSWER_TIME_MAX: Duration = Duration::from_millis(100);
 const REST_FACTOR: u32 = 16;
 /// During an epoch, the secondary reads at most this many blocks for each page that the checkpoint is expected to have.
 const BLOCKS_PER_EXPECTED_PAGE: usize = 2;
+/// It may always read this fraction of the window, so that a burst after a small checkpoint gets its head start.
+const BURST_DIVISOR: usize = 8;
 
 /// The requests on the current link.
 #[derive(Debug, Default)]
@@ -86,10 +88,11 @@ fn requests_for(read: &DiskRead) -> impl Iterator<Item = ReadRequest> {
 impl<P: Ports> Checkpoints<'_, P> {
     /// Sends the new reads of the running epoch to the secondary, as far as its checkpoint is likely to need them.
     pub fn request_reads(&mut self, engine: &mut Engine<P>) {
-        if self.capture.encoder.references.is_none() {
+        let Some(index) = &self.capture.encoder.references else {
             return;
-        }
-        let allowed = BLOCKS_PER_EXPECTED_PAGE * self.capture.expected_pages();
+        };
+        let allowed = (BLOCKS_PER_EXPECTED_PAGE * self.capture.expected_pages())
+            .max(index.window().size() / BURST_DIVISOR);
         let epoch_blocks = &mut self.capture.disk_reads.epoch_blocks;
         let bytes = (allowed.saturating_sub(*epoch_blocks) * PAGE_BYTES) as u64;
         let reads = (self.guest.disks()).with_bulk_log(|log| log.take_reads(bytes));

@@ -30,7 +30,9 @@ impl Capture {
 
     /// Applies the setting `references`. While it is off, the index only forgets the pages that change.
     pub fn switch_references<P: Ports>(&mut self, engine: &Engine<P>, disks: &impl Storage) {
-        if let Some(index) = &mut self.encoder.references {
+        if let Some(index) = &mut self.encoder.references
+            && index.is_on != engine.tuning.references
+        {
             index.is_on = engine.tuning.references;
             disks.with_bulk_log(|log| log.restart(index.is_on && index.window().size() > 0));
         }
