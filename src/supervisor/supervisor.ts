@@ -90,7 +90,7 @@ export class Supervisor {
       },
       grant: () => coordinator.continueEarly(),
       fencing: () => coordinator.runSteps(),
-      hung: () => endHungReplica(fencing),
+      hung: () => endHungReplica(fencing, coordinator),
       blocked: () => this.#promoter.checkBlocked(),
       busy: () => busyFailover.step(),
       unpromoted: () => this.#demoter.demoteIfUnwanted(),

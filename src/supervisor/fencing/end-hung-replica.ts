@@ -1,14 +1,15 @@
 // A hung engine on the secondary cannot discard its replica, so the primary's output waits until Pacemaker stops that engine.
-// The supervisor kills it instead, on the evidence on which it would discard the replica. The fencing steps for a dead engine
-// then acknowledge the primary's outdate request.
+// The supervisor kills it instead, on the evidence on which it would discard the replica. It then acknowledges the
+// primary's outdate request.
 import { AgentError } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { decide } from '../../fencing/decide.js';
 import { checkNodeResponds } from '../../pacemaker/dc-query.js';
 import { queryCluster } from '../cluster/snapshot.js';
 import { collectEvidence, type FencingParts } from './collect-evidence.js';
+import type { FencingCoordinator } from './fencing-coordinator.js';
 
-export async function endHungReplica(parts: FencingParts): Promise<void> {
+export async function endHungReplica(parts: FencingParts, coordinator: FencingCoordinator): Promise<void> {
   const { store, state } = parts;
   const { seen, session } = state.local;
   if (seen?.state !== 'in-sync') return;
@@ -27,8 +28,7 @@ export async function endHungReplica(parts: FencingParts): Promise<void> {
   state.abandon(
     new AgentError('engine-failed', `the engine hangs: killed it so that ${decision.requester} can continue`),
   );
-  // The cleanup is queued behind a request to that engine.
-  await session?.kill();
-  await state.queue.run(() => Promise.resolve());
-  store.watchFencing();
+  // The cleanup is queued behind a request to that engine, so the kill bypasses the queue.
+  // The acknowledgement enters the queue now, ahead of the stop that Pacemaker sends for this failure.
+  await Promise.all([session?.kill(), coordinator.acknowledge(decision.token)]);
 }

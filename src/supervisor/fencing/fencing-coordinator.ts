@@ -10,7 +10,7 @@ import { clearHotPromotion } from '../../fencing/promotion/clearance.js';
 import { decideWatch, type Watch } from '../../fencing/decide-watch.js';
 import { explainDecision, explainEvidence, explainPromotion } from '../../fencing/explain.js';
 import { outcomeOf, expectedOutcome, type Outcome } from '../../fencing/outcome.js';
-import { formatToken } from '../../fencing/outdate-token.js';
+import { formatToken, type OutdateToken } from '../../fencing/outdate-token.js';
 import { placeConstraint, removeConstraint, replaceConstraint } from '../../pacemaker/update-constraint.js';
 import { mayContinueEarly } from '../../fencing/witness-rules.js';
 import { checkNodeResponds } from '../../pacemaker/dc-query.js';
@@ -26,8 +26,6 @@ interface Explanation {
   /** The outcome that the next step would produce. */
   readonly prospect: Outcome | null;
 }
-
-type AcknowledgeOutdate = Extract<Decision, { readonly kind: 'acknowledge-outdate' }>;
 
 /** When to run the next step: immediately, after a delay, or on the next request. */
 type Pace = 'again' | 'later' | 'rest';
@@ -121,6 +119,15 @@ export class FencingCoordinator {
     return { seen, next, outcome, prospect: expectedOutcome(decision) ?? null };
   }
 
+  /** Answers an outdate request in one queued task, so that a later stop waits for the answer. */
+  acknowledge(token: OutdateToken, liveness_valid_ms = Infinity): Promise<void> {
+    const until = monotonic() + liveness_valid_ms;
+    return this.#state.exclusively(async () => {
+      await this.#outdate(token.through, until);
+      await this.#parts.attributes.send('outdated', formatToken(token));
+    });
+  }
+
   #watchOf(status: EngineStatus | undefined): Watch {
     const { store } = this.#parts;
     const isDown = status && (!status.peer.connected || status.peer.silent);
@@ -195,7 +202,9 @@ export class FencingCoordinator {
         this.#parts.store.update({ unwanted_replica: undefined });
         return;
       case 'acknowledge-outdate':
-        await this.#acknowledgeRequest(decision);
+        // If the requester has died since its request, the failover needs this replica.
+        if (decision.last_copy) await checkNodeResponds(decision.requester);
+        await this.acknowledge(decision.token, decision.last_copy ? limits.liveness_valid_ms : Infinity);
         return;
       case 'discard-replica':
         await this.#state.exclusively(() => this.#outdate(decision.through, Infinity));
@@ -210,15 +219,6 @@ export class FencingCoordinator {
       case 'wait':
         return;
     }
-  }
-
-  async #acknowledgeRequest({ requester, token, last_copy }: AcknowledgeOutdate): Promise<void> {
-    // Verify that the requester is alive after reading its request. If it is dead, this replica is needed for the
-    // failover.
-    if (last_copy) await checkNodeResponds(requester);
-    const until = last_copy ? monotonic() + limits.liveness_valid_ms : Infinity;
-    await this.#state.exclusively(() => this.#outdate(token.through, until));
-    await this.#parts.attributes.send('outdated', formatToken(token));
   }
 
   /** An outdate notice needs no connection count: the engine received it and checks its validity itself. */

@@ -13,6 +13,9 @@ const MONITOR_MS = 11_000;
 /** The supervisors notice a new constraint within this time. */
 const SETTINGS_CHECK_MS = 7000;
 const WAIT = { timeout_ms: 60_000, interval_ms: 500 };
+const KILLED = 'the engine hangs: killed it';
+/** The primary logs this proof when it runs unprotected on an outdate acknowledgement. */
+const ACKNOWLEDGED = '"proof":"said"';
 
 export function unarmedScenarios(debian?: string): void {
   let guest: ProtectedGuest;
@@ -100,13 +103,17 @@ export function unarmedScenarios(debian?: string): void {
     "the supervisor ends the secondary's hung engine while Pacemaker is %s",
     async (load) => {
       const traffic = await startTraffic(guest);
-      const kills = async () => (await guest.supervisorLogs()).split('the engine hangs: killed it').length;
-      const before = await kills();
+      const count = async (text: string) => (await guest.supervisorLogs()).split(text).length;
+      const kills = await count(KILLED);
+      const acknowledgements = await count(ACKNOWLEDGED);
       const hang = async (pair: Pair) => {
         await signal({ ...pair, guest, traffic }, 'secondary', 'engine', 'STOP');
-        // An idle Pacemaker can restart the instance so soon that the guest never runs unprotected.
-        await expect.poll(kills, { timeout: WAIT.timeout_ms }).toBeGreaterThan(before);
         await answersAgain({ ...pair, guest, traffic });
+        // The guest may run unprotected so briefly that a poll of its state would miss it.
+        await expect
+          .poll(() => count(ACKNOWLEDGED), { timeout: WAIT.timeout_ms })
+          .toBeGreaterThan(acknowledgements);
+        expect(await count(KILLED)).toBeGreaterThan(kills);
       };
       const pair = await withDcOn(guest, 'secondary');
       await (load === 'busy' ? duringSlowAction(guest.lab, pair.primary, () => hang(pair)) : hang(pair));

@@ -1,8 +1,10 @@
+import { setImmediate } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
 import { SerialQueue } from '../../../src/common/serial-queue.js';
 import { decide, type Decision } from '../../../src/fencing/decide.js';
 import { checkNodeResponds } from '../../../src/pacemaker/dc-query.js';
 import { endHungReplica } from '../../../src/supervisor/fencing/end-hung-replica.js';
+import { FencingCoordinator } from '../../../src/supervisor/fencing/fencing-coordinator.js';
 import { Store } from '../../../src/supervisor/model/store.js';
 
 vi.mock('../../../src/fencing/decide.js');
@@ -39,11 +41,47 @@ test.for<[string, string, Decision, (store: Store) => unknown, boolean]>([
     await duringCheck(store);
   });
   const kill = vi.fn();
-  const instance = {
-    local: { seen: { state }, session: { kill } },
-    queue: new SerialQueue(),
-    abandon: vi.fn(),
-  };
-  await Promise.allSettled([endHungReplica({ store, state: instance } as never)]);
+  const acknowledge = vi.fn();
+  const instance = { local: { seen: { state }, session: { kill } }, abandon: vi.fn() };
+  await Promise.allSettled([endHungReplica({ store, state: instance } as never, { acknowledge } as never)]);
   expect(kill.mock.calls.length > 0).toBe(expected);
+  expect(acknowledge.mock.calls.length > 0).toBe(expected);
+});
+
+test.for<[string, 'engineStatus' | 'outdate' | undefined, string[]]>([
+  ['follows the acknowledgement', undefined, ['cleanup', 'engineStatus', 'outdate', 'send', 'stop']],
+  ['follows no acknowledgement if a process survives', 'engineStatus', ['cleanup', 'stop']],
+  ['follows no acknowledgement if the state write fails', 'outdate', ['cleanup', 'engineStatus', 'stop']],
+])('a stop that arrives during the kill %s', async ([, failingStep, expected]) => {
+  const store = new Store();
+  store.update({ is_engine_hung: true });
+  vi.mocked(decide).mockReturnValue(REQUEST);
+  vi.mocked(checkNodeResponds).mockResolvedValue();
+  const queue = new SerialQueue();
+  const completed: string[] = [];
+  const step = (name: string) => async () => {
+    await setImmediate();
+    if (name === failingStep) throw new Error(`${name} failed`);
+    completed.push(name);
+  };
+  const kill = async () => {
+    await Promise.resolve();
+    void queue.run(() => Promise.resolve(completed.push('stop')));
+  };
+  const state = {
+    local: { seen: { state: 'in-sync' }, session: { kill } },
+    queue,
+    exclusively: queue.run.bind(queue),
+    abandon: () => void queue.run(step('cleanup')),
+    engineStatus: step('engineStatus'),
+  };
+  const parts = {
+    store,
+    state,
+    stateStore: { outdate: step('outdate') },
+    attributes: { send: step('send') },
+  };
+  await Promise.allSettled([endHungReplica(parts as never, new FencingCoordinator(parts as never))]);
+  await queue.run(() => Promise.resolve());
+  expect(completed).toEqual(expected);
 });
