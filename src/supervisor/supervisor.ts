@@ -1,6 +1,6 @@
 import { bounded } from '../common/bounded.js';
 import { monotonic } from '../common/clock.js';
-import { messageOf } from '../common/error.js';
+import { messageOf, toAgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { EngineEvent, EngineStatus } from '../engine/messages.js';
 import { deleteRecoveredEntries } from '../pacemaker/workarounds/degraded-entries.js';
@@ -241,16 +241,16 @@ export class Supervisor {
   }
 
   async #status(): Promise<StatusReply> {
-    const { session } = this.#state.local;
-    let engine: EngineStatus | undefined;
+    const { store } = this.#parts;
+    const hasEngine = ['starting', 'running', 'stopping'].includes(store.model.phase);
+    const session = hasEngine ? this.#state.local.session : undefined;
     let statusError: string | undefined;
-    if (session && ['starting', 'running', 'stopping'].includes(this.#parts.store.model.phase)) {
-      try {
-        engine = await session.status();
-      } catch (error) {
-        statusError = messageOf(error);
-      }
-    }
+    const engine = await session?.status().catch((error: unknown) => {
+      statusError = messageOf(error);
+      // A monitor can notice a hang before the refresh does, and Pacemaker's stop then follows at once.
+      store.update({ is_engine_hung: toAgentError(error, 'protocol').code === 'timeout' });
+      return undefined;
+    });
     return describe(this.#parts, this.#state, {
       engine,
       verdict: this.#verdict(engine, statusError),

@@ -43,6 +43,7 @@ pub(crate) fn stops() -> u64 {
 }
 
 /// A completed pause.
+#[expect(clippy::struct_field_names, reason = "each name ends with its unit")]
 pub(crate) struct Pause {
     pub(crate) paused_ns: u64,
     /// The part that the guest's clocks did not recover.

@@ -91,7 +91,7 @@ export interface Model {
   // Reasons to query the cluster.
   /** `waiting`: the last fencing step must be repeated. */
   readonly fencing?: 'due' | 'waiting' | undefined;
-  /** The engine has not answered the last refresh, or its data thread has stood still for as long. */
+  /** The engine has not answered the last status request, or its data thread has stood still for as long. */
   readonly is_engine_hung?: boolean;
   readonly link_down_at?: number | undefined;
   /** The witness hears only this primary. */
