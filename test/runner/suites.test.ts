@@ -185,6 +185,6 @@ test('a test that selects kvm-log itself runs once on each kernel', () => {
   const suitesOf = (name: string) =>
     SUITES.filter((suite) => suite.kvm && runsTest(suite, 'qemu', name)).map((suite) => suite.name);
   expect(suitesOf('kvm::dirty_log::a')).toEqual(['kvm', 'kvm-log-6.1']);
-  expect(suitesOf('kvm::clocks::a')).toEqual(['kvm', 'kvm-log', 'kvm-log-6.1']);
+  expect(suitesOf('kvm::clocks::a')).toEqual(['kvm', 'kvm-log']);
   expect(suitesOf('kvm_swap::a')).toEqual(['kvm-log-6.1', 'kvm-swap']);
 });

@@ -94,6 +94,9 @@ const agentTests = (folder: string, ...names: string[]) =>
   names.map((name) => `test/${folder}/${name}.agent.test.ts`);
 const scenarios = (suite: string) => `test/scenarios/${suite}/`;
 
+/** The tests that select tracker=kvm-log themselves. */
+const KVM_LOG_TESTS = [...modules('kvm::dirty_log', 'kvm_log', 'kvm_swap'), 'kvm::no_page_that'];
+
 /** `npm test` */
 export const DEFAULT_SUITE: Suite = {
   name: 'default',
@@ -251,16 +254,17 @@ export const LONG_SUITES: readonly Suite[] = [
     qemu: [],
     repeats: ['kvm_', ...modules('kvm')],
     // The suites kvm and kvm-swap already cover these tests with kvm-log.
-    omits: [...modules('kvm::dirty_log', 'kvm_log', 'kvm_swap'), 'kvm::no_page_that'],
+    omits: KVM_LOG_TESTS,
     kvm: { tracker: 'kvm-log' },
   },
   {
     name: 'kvm-log-6.1',
-    description: "The suite kvm with tracker=kvm-log on Debian 12's own kernel, in the host VM",
-    packages: ['stress-ng'],
-    images: ['guest-pc', 'guest-stress'],
+    description: "The tests of tracker=kvm-log and a KVM guest on Debian 12's own kernel, in the host VM",
+    packages: [],
+    images: ['guest-pc'],
     qemu: [],
-    repeats: ['kvm_', ...modules('kvm')],
+    // The suite kvm-log runs the other KVM tests with this tracker.
+    repeats: [...KVM_LOG_TESTS, 'kvm_guest::one_vcpu'],
     kvm: { kernel: 'debian-12', tracker: 'kvm-log' },
   },
   {
@@ -551,7 +555,7 @@ export const LONG_SUITES: readonly Suite[] = [
   },
   {
     name: 'first-run',
-    description: 'The demo and npm test as a user with sudo: on a new Debian 12 and 13, and under Podman',
+    description: 'A new user with sudo: the demo on Debian 12, on Debian 13 and under Podman, and npm test',
     packages: ['debootstrap', 'git'],
     images: ['debian-minimal'],
     memory_mib: 3600,

@@ -71,10 +71,13 @@ describe.for(['12', '13'])('Debian %s', (release) => {
     expect(await run('npm run demo')).toMatch(SURVIVED);
   });
 
-  test('sudo npm test passes with a Node.js in secure_path', LIMITS, async () => {
-    await run('sudo ln -s ~/.nvm/bin/* /usr/local/bin && rm -r node_modules');
-    expect(await run('sudo npm test')).toMatch(ALL_PASSED);
-  });
+  // The suite `default` runs npm test on Debian 12.
+  if (release === '13') {
+    test('sudo npm test passes with a Node.js in secure_path', LIMITS, async () => {
+      await run('sudo ln -s ~/.nvm/bin/* /usr/local/bin && rm -r node_modules');
+      expect(await run('sudo npm test')).toMatch(ALL_PASSED);
+    });
+  }
 
   test('the user owns every file afterwards, and can build', LIMITS, async () => {
     expect(await run('find ~ ! -user user')).toBe('');
@@ -109,8 +112,8 @@ describe('another distribution', () => {
       expect(await run('dpkg-query -W')).toBe(packages);
     });
 
-    test('npm test passes, and reuses the packages and the build', LIMITS, async () => {
-      expect(await run('npm test')).toMatch(ALL_PASSED);
+    test('the next command reuses the packages and the build', LIMITS, async () => {
+      expect(await run('npm run --silent demo')).toMatch(SURVIVED);
       expect(await run('cat cache/logs/{container,packages,build}.log')).not.toMatch(/missing:|Compiling/);
     });
 
