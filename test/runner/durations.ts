@@ -3,12 +3,21 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as v from 'valibot';
 import { PROJECT } from '../lab/project.js';
-import type { SuiteResult } from './results.js';
-import type { Suite } from './suites.js';
+import type { Work } from './plan.js';
+import { wallSeconds, type StageResult } from './results.js';
 
 export const DURATIONS_FILE = 'test/runner/durations.json';
 
-const durations = v.record(v.string(), v.object({ duration_s: v.number(), commit: v.string() }));
+const durations = v.record(
+  v.string(),
+  v.object({
+    /** The time that the suite takes if its jobs run one after the other. */
+    duration_s: v.number(),
+    commit: v.string(),
+    /** The durations of its one-core stages. */
+    stages_s: v.optional(v.record(v.string(), v.number())),
+  }),
+);
 /** The key is the name of the suite. A suite without a measurement has no entry. */
 export type Durations = v.InferOutput<typeof durations>;
 
@@ -17,22 +26,31 @@ export function readDurations(): Durations {
   return existsSync(file) ? v.parse(durations, JSON.parse(readFileSync(file, 'utf8'))) : {};
 }
 
-/** Records the last passed run of each suite, on any tree. Returns the suites that have such a run. */
-export function recordDurations(suites: readonly Suite[], results: readonly SuiteResult[]): string[] {
-  const passes = results.filter(({ passed, failed }) => passed > 0 && failed === 0);
-  const measured = suites.flatMap(({ name }) => passes.findLast(({ suite }) => suite === name) ?? []);
-  const all = readDurations();
-  for (const { suite, duration_s, commit } of measured) all[suite] = { duration_s, commit };
-  const sorted = Object.fromEntries(Object.entries(all).sort(([a], [b]) => (a < b ? -1 : 1)));
-  writeFileSync(join(PROJECT, DURATIONS_FILE), `${JSON.stringify(sorted, undefined, 2)}\n`);
-  return measured.map(({ suite }) => suite);
+/** Uses the last run without a failure of each stage, on any tree. Undefined unless every stage has one, and a test passed. */
+function measure({ stages }: Work, results: readonly StageResult[]): Durations[string] | undefined {
+  const runs = stages.flatMap(
+    ({ name }) => results.findLast(({ stage, failed }) => stage === name && failed === 0) ?? [],
+  );
+  const last = runs.findLast(({ passed }) => passed > 0);
+  if (runs.length < stages.length || last === undefined) return undefined;
+  const one_core = runs.filter((_, index) => stages[index]?.is_one_core === true);
+  const others_s = wallSeconds(runs.filter((run) => !one_core.includes(run)));
+  const stages_s = Object.fromEntries(one_core.map(({ stage, duration_s }) => [stage, duration_s]));
+  return {
+    duration_s: one_core.reduce((sum, { duration_s }) => sum + duration_s, others_s),
+    commit: last.commit,
+    ...(one_core.length > 0 && { stages_s }),
+  };
 }
 
-/** The total duration of `suites`, in minutes. */
-export function describeDuration(suites: readonly Suite[], recorded: Durations): string {
-  const seconds = suites.flatMap(({ name }) => recorded[name]?.duration_s ?? []);
-  if (seconds.length === 0) return 'not measured';
-  const total = `${Math.ceil(seconds.reduce((sum, one) => sum + one) / 60)} min`;
-  const missing = suites.length - seconds.length;
-  return missing === 0 ? total : `${total}, plus ${missing} not measured`;
+/** Records the duration of each suite that has passed. Returns the names of these suites. */
+export function recordDurations(works: readonly Work[], results: readonly StageResult[]): string[] {
+  const measured = works.flatMap((work) => {
+    const entry = measure(work, results);
+    return entry === undefined ? [] : [[work.suite.name, entry] as const];
+  });
+  const all = { ...readDurations(), ...Object.fromEntries(measured) };
+  const sorted = Object.fromEntries(Object.entries(all).sort(([a], [b]) => (a < b ? -1 : 1)));
+  writeFileSync(join(PROJECT, DURATIONS_FILE), `${JSON.stringify(sorted, undefined, 2)}\n`);
+  return measured.map(([name]) => name);
 }

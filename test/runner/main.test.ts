@@ -1,6 +1,6 @@
 // Runs the real runner in a small checkout, with mocks of npm, Cargo and Vitest.
 import { appendFile, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { availableParallelism, freemem, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { build } from 'esbuild';
 import { execa } from 'execa';
@@ -30,10 +30,15 @@ const FILES = {
   'test/scenarios/faults/crash.test.ts': '',
   'test/scenarios/faults/hangs.test.ts': '',
   'test/scenarios/upgrade/last-release.test.ts': '',
+  'test/scenarios/nfs/stale-lock.test.ts': '',
+  'test/scenarios/tutorial/tutorial.test.ts': '',
+  'test/scenarios/witness/witness.test.ts': '',
+  'test/host-vm/cargo-test.sh': tool('echo "test result: ok. 1 passed; 0 failed; 0 ignored"'),
+  'bin/node': tool(''),
   'test/runner/durations.json': '{"xen": {"duration_s": 61, "commit": "abc1234"}}',
   'bin/npm': tool('echo "== eslint"; echo "lint passed"'),
   'bin/cargo': tool(`case $* in
-    *--list) printf '%s: test\\n' failover::a new_failover::b power_off::c ;;
+    *--list) printf '%s: test\\n' failover::a new_failover::b power_off::c nfs::d rdma::host_vm::e ;;
     *--no-run) ;;
     *) echo "test result: ok. 1 passed; 0 failed; 0 ignored" ;; esac`),
   'bin/npx': tool(`for word; do case $word in
@@ -135,16 +140,21 @@ test('only the last passed run of a suite changes its recorded duration', async 
   const refused = await run(['record-durations']);
   expect([refused.exitCode, refused.stderr]).toEqual([2, expect.stringContaining('no suite has passed')]);
   const runs = [
-    { suite: 'engine', duration_s: 100, passed: 1, failed: 0 },
-    { suite: 'engine', duration_s: 200, passed: 1, failed: 0 },
-    { suite: 'engine', duration_s: 300, passed: 1, failed: 1 },
-    { suite: 'xen', duration_s: 400, passed: 0, failed: 0 },
-    { suite: 'removed', duration_s: 500, passed: 1, failed: 0 },
-  ].map((one) => JSON.stringify({ ...one, digest: '', commit: 'def5678', time: '', skips: [] }));
+    { stage: 'engine/qemu', duration_s: 100, passed: 1, failed: 0 },
+    { stage: 'engine/qemu', duration_s: 200, passed: 1, failed: 0 },
+    { stage: 'engine/qemu', duration_s: 300, passed: 1, failed: 1 },
+    { stage: 'xen/qemu', duration_s: 400, passed: 0, failed: 0 },
+    { stage: 'removed/qemu', duration_s: 500, passed: 1, failed: 0 },
+    { stage: 'models/all-seeds', duration_s: 600, passed: 1, failed: 0 },
+    { stage: 'nfs/qemu', duration_s: 70, passed: 1, failed: 0 },
+    { stage: 'nfs/stale-lock', duration_s: 8, passed: 1, failed: 0 },
+    { suite: 'ceph', duration_s: 900, passed: 1, failed: 0 },
+  ].map((one) => JSON.stringify({ ...one, digest: '', commit: 'def5678', time: new Date(), skips: [] }));
   await writeFile(join(root, 'cache/long-results.jsonl'), runs.join('\n'));
   expect(await run(['record-durations'])).toMatchObject({ exitCode: 0 });
   expect(JSON.parse(await readFile(join(root, 'test/runner/durations.json'), 'utf8'))).toEqual({
     engine: { duration_s: 200, commit: 'def5678' },
+    nfs: { duration_s: 78, commit: 'def5678', stages_s: { 'nfs/qemu': 70, 'nfs/stale-lock': 8 } },
     xen: { duration_s: 61, commit: 'abc1234' },
   });
 });
@@ -172,11 +182,11 @@ test('an interrupted run keeps its results, and --resume runs only the rest', as
   expect(await run(['run', ...suites], { HOOK: interrupt })).toMatchObject({ exitCode: undefined });
   await appendFile(join(root, 'cache/long-results.jsonl'), '\n{"suite":"trunc');
   const { exitCode, stdout } = await run(['status', ...suites, '--status']);
-  expect(stdout).toMatch(new RegExp(`^engine +passed +1 +0 +0 +${commit} .*\nmodels +not run$`, 'm'));
+  expect(stdout).toMatch(new RegExp(`^engine +passed +1 +0 +0 +${commit} .*\nmodels +incomplete `, 'm'));
   expect(exitCode).toBe(1);
 
   const resumed = await run(['run', ...suites, '--resume']);
-  expect(resumed).toMatchObject({ exitCode: 0, total: '3 passed, 0 failed' });
+  expect(resumed).toMatchObject({ exitCode: 0, total: '2 passed, 0 failed' });
   expect(resumed.stdout).toContain('2 of 2 suites passed');
   expect(resumed.calls).not.toContain('--test qemu');
   expect((await run(['needs', ...suites, '--resume'])).stdout).toMatch(/^0\n\n\n\{/);
@@ -191,7 +201,7 @@ test('a result is not stored if a file changes during the build or the suite', a
   const during_suite = await run(['run', ...args], { HOOK: 'echo edit >>tests/qemu/main.rs' });
   const during_build = await run(['run', ...args], { KEMARI_BUILT_TREE: built });
   for (const { exitCode, stdout, stderr } of [during_suite, during_build]) {
-    expect(stderr).toContain('The result of engine is not stored, because files changed');
+    expect(stderr).toContain('The result of engine/qemu is not stored, because files changed');
     expect(stdout).toContain('engine  not run');
     expect(exitCode).toBe(1);
   }
@@ -201,4 +211,47 @@ test('--resume needs a Git checkout', async () => {
   const { exitCode, stderr } = await runner('needs', 'test-long', '--resume');
   expect(stderr).toContain('is not a Git checkout');
   expect(exitCode).toBe(2);
+});
+
+test('two host VMs run side by side after one build, and each has its own log', async (context) => {
+  context.skip(availableParallelism() < 2 || freemem() < 8 * 2 ** 30, 'needs two cores and 8 GiB of memory');
+  const { root, run } = await checkout();
+  // Each mock of the host VM waits for the other.
+  const meet = `case $* in *--kernel*) touch "$CALLS.vm$$"; echo "ran $*"
+    timeout 60 sh -c 'until [ "$(ls "$CALLS".vm* | wc -l)" = 2 ]; do sleep 0.05; done' || exit 1 ;; esac`;
+  const { stdout, calls, total } = await run(['run', 'test-long', 'rdma', 'xen', 'engine'], {
+    HOOK: `${meet}; case $* in *--list) echo 'xen::f: test' ;; esac`,
+  });
+  expect(total).toBe('3 passed, 0 failed');
+  expect(calls).toMatch(/new_failover::b[^]*--no-run[^]*kemari-preload[^]*--kernel/);
+  expect(stdout).not.toContain('ran ');
+  expect(await readFile(join(root, 'cache/logs/xen/qemu.log'), 'utf8')).toMatch(/^ran .*xen::f\ntest result/);
+  expect(await readFile(join(root, 'cache/logs/engine/qemu.log'), 'utf8')).toContain('test result');
+});
+
+test('an edit of the agent keeps the result of a Rust stage', async () => {
+  const { root, run } = await checkout();
+  commitAll(root);
+  await run(['run', 'test-long', 'nfs']);
+  await mkdir(join(root, 'src'));
+  await writeFile(join(root, 'src/main.ts'), '');
+  expect((await run(['status', 'test-long', 'nfs'])).stdout).toMatch(/^nfs +incomplete/m);
+  const { calls } = await run(['run', 'test-long', 'nfs', '--resume']);
+  expect(calls).toContain('stale-lock.test.ts');
+  expect(calls).not.toContain('--test qemu');
+});
+
+test('--release continues after a failure, and --resume repeats only the failed stages', async () => {
+  const { root, run } = await checkout();
+  commitAll(root);
+  const HOOK = 'case $* in *--admin) echo "3  standby: FAILED: no reply"; exit 1 ;; esac';
+  const { exitCode, stdout, calls } = await run(['run', 'test-long', '--release'], { HOOK });
+  expect(exitCode).toBe(1);
+  expect(calls).toMatch(/lint -- --skip[^]*fuzz\.mjs run\n[^]*chaos --minutes 30 --differential\n[^]*nfs::d/);
+  expect(calls.match(/crash\.test\.ts/g)).toHaveLength(1);
+  expect(stdout).toMatch(/^chaos-admin +failed .*\nchaos-witness +passed [^]*^wall time .*: \d+ min$/m);
+  expect(stdout).toContain('3  standby: FAILED: no reply');
+  const resumed = await run(['run', 'test-long', '--release', '--resume']);
+  expect(resumed.calls.match(/chaos .*/g)).toEqual(['chaos --minutes 30 --admin']);
+  expect(resumed.calls).not.toContain('lint');
 });

@@ -50,10 +50,14 @@ export function suiteNeeds(suites: readonly Suite[]): Needs {
   if (suites.length === 0) return { memory_mib: 0, packages: [], targets: [] };
   const hostVm = suites.some((suite) => hostVmKernel(suite) !== undefined) ? [HOST_VM] : [];
   const parts: readonly Part[] = [...suites, ...hostVm];
+  const scripts = suites.flatMap(({ script }) => (script && scriptNeeds(script.name, script.args)) ?? []);
   return withGuests(
-    parts.flatMap(({ packages }) => packages),
+    [...parts, ...scripts].flatMap(({ packages }) => packages),
     // Only Vitest files use dist/. Cargo tests run the engine of the test profile.
-    parts.flatMap(({ vitest, images = [] }) => [...(vitest === undefined ? [] : ['build']), ...images]),
+    [
+      ...parts.flatMap(({ vitest, images = [] }) => [...(vitest === undefined ? [] : ['build']), ...images]),
+      ...scripts.flatMap(({ targets }) => targets),
+    ],
     Math.max(...parts.map(({ memory_mib = SMALL_GUESTS_MIB }) => memory_mib)),
   );
 }

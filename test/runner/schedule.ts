@@ -20,6 +20,8 @@ export interface Stage {
   readonly name: string;
   readonly lane: Lane;
   readonly run: (run: Run) => Promise<Count>;
+  /** A file that also receives the output. */
+  readonly log?: string;
 }
 
 export type Result = Count & { readonly name: string };
@@ -27,26 +29,33 @@ export type Result = Count & { readonly name: string };
 export const elapsedSeconds = () => Math.round(process.uptime());
 
 /** The shell merges stderr into stdout, which preserves the order of the lines. */
-async function execute(command: readonly string[], directory: string, is_shown: boolean) {
+async function execute(command: readonly string[], directory: string, is_shown: boolean, log?: string) {
+  const shown = is_shown ? (['inherit'] as const) : [];
+  const logged = log === undefined ? [] : [{ file: log, append: true }];
   const { failed, stdout } = await execa('bash', ['-c', 'exec "$@" 2>&1', 'bash', ...command], {
     cwd: join(PROJECT, directory),
     stdin: 'ignore',
-    stdout: is_shown ? ['pipe', 'inherit'] : 'pipe',
+    stdout: ['pipe', ...shown, ...logged],
     reject: false,
   });
   return { ok: !failed, output: stdout };
 }
 
-async function runInForeground({ name, run }: Stage): Promise<Result> {
+async function runInForeground({ name, run, log }: Stage): Promise<Result> {
   console.log(`\n=== ${name} (${elapsedSeconds()} s)`);
-  return { name, ...(await run((command, directory = '.') => execute(command, directory, true))) };
+  return { name, ...(await run((command, directory = '.') => execute(command, directory, true, log))) };
 }
 
-async function runInBackground({ name, run }: Stage): Promise<{ result: Result; output: string }> {
+/** Runs a stage at normal priority, and writes its output only to its log. */
+export async function runQuietly({ name, run, log }: Stage): Promise<Result> {
+  return { name, ...(await run((command, directory = '.') => execute(command, directory, false, log))) };
+}
+
+async function runInBackground({ name, run, log }: Stage): Promise<{ result: Result; output: string }> {
   const start_s = elapsedSeconds();
   const outputs: string[] = [];
   const count = await run(async (command, directory = '.') => {
-    const result = await execute(['nice', ...command], directory, false);
+    const result = await execute(['nice', ...command], directory, false, log);
     outputs.push(result.output);
     return result;
   });

@@ -1,8 +1,9 @@
 // Selects suites from the command line, and assigns tests to suites.
 import { hasKvm, type HostKernel } from '../host-vm/host-vm.js';
-import { CORE_SUITE, DEFAULT_SUITE, LONG_SUITES, type Suite } from './suites.js';
+import { RELEASE_SUITES, SEARCH_SUITES } from './release.js';
+import { CORE_SUITE, DEFAULT_SUITE, GATE, LONG_SUITES, type Suite } from './suites.js';
 
-export const SUITES = [DEFAULT_SUITE, CORE_SUITE, ...LONG_SUITES];
+export const SUITES = [DEFAULT_SUITE, CORE_SUITE, ...LONG_SUITES, ...SEARCH_SUITES];
 
 export class UsageError extends Error {}
 
@@ -15,6 +16,14 @@ export function longSuites(names: readonly string[]): Suite[] {
     throw new UsageError(`unknown suite "${unknown}"; choose from: ${known.join(', ')}`);
   }
   return SUITES.filter(({ name }) => names.includes(name));
+}
+
+/** The suites that names, `--gate` and `--release` select. `--release` includes the tests of every other suite. */
+export function selectSuites(words: readonly string[]): Suite[] {
+  const named = longSuites(
+    words.filter((word) => word !== '--release').flatMap((word) => (word === '--gate' ? GATE : word)),
+  );
+  return words.includes('--release') ? [...RELEASE_SUITES] : named;
 }
 
 /** The suite with the longest prefix of `test`. */

@@ -1,16 +1,28 @@
 // Turns a suite into stages. A stage runs one tool and counts its results.
 import { existsSync, readdirSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { execa } from 'execa';
 import { cargoTestInHostVm } from '../host-vm/host-vm.js';
 import { cargoTestInXenHostVm } from '../host-vm/xen/xen.js';
 import { PROJECT } from '../lab/project.js';
+import { ONE_CORE_FILES, PACKAGE_WRITERS } from './one-core.js';
 import { PROJECTS, filesOf, type Project } from './projects.js';
 import type { Run, Stage } from './schedule.js';
 import { hostVmKernel, runsTest } from './select.js';
 import type { Check, Suite } from './suites.js';
 import { countCargo, countLint, countVitest, stageFailure, type Count } from './tally.js';
+
+/** The files on which a result depends. `engine` leaves out the agent, the Vitest files and the manual; see inputs.ts. */
+export type Scope = 'engine' | 'all';
+
+export interface SuiteStage extends Stage {
+  readonly scope: Scope;
+  /** The stage runs one host VM at a time, so it leaves a core to another such stage. */
+  readonly is_one_core?: boolean;
+  /** See `PACKAGE_WRITERS`. */
+  readonly writes_packages?: boolean;
+}
 
 /** Every call selects the whole workspace. Another selection changes crate features and causes a rebuild. */
 const CARGO_TEST = ['test', '--locked', '--workspace', '--no-fail-fast'];
@@ -103,7 +115,8 @@ async function testBinary(
   }
   if (suite.kvm === undefined) return cargo(run, [...target, '--', ...args]);
   const kernel = hostVmKernel(suite);
-  console.log(kernel === undefined ? 'KVM: this machine' : `KVM: nested in the host VM (${kernel} kernel)`);
+  const host = kernel === undefined ? 'this machine' : `nested in the host VM (${kernel} kernel)`;
+  console.log(`KVM of ${suite.name}: ${host}`);
   // The variable makes each guest require KVM; see native/tests/qemu/common/kvm.rs.
   const here = ['env', 'KEMARI_TEST_KVM=1', 'cargo', ...CARGO_TEST, ...target, '--'];
   const command = kernel === undefined ? here : cargoTestInHostVm(kernel, target, slowdown);
@@ -138,8 +151,8 @@ async function qemu(run: Run, suite: Suite): Promise<Count> {
   return testBinary(run, suite, QEMU_TARGET, ['--exact', ...names]);
 }
 
-async function vitest(run: Run, suite: string, project: Project, files: readonly string[]): Promise<Count> {
-  const report = join(PROJECT, `cache/reports/${suite}-${project}.json`);
+async function vitest(run: Run, stage: string, project: Project, files: readonly string[]): Promise<Count> {
+  const report = join(PROJECT, `cache/reports/${stage}.json`);
   await rm(report, { force: true });
   const { ok } = await run([
     ...[
@@ -158,33 +171,92 @@ async function vitest(run: Run, suite: string, project: Project, files: readonly
   return countVitest(await readFile(report, 'utf8').catch(() => ''), ok);
 }
 
-export function stagesOf(suite: Suite): Stage[] {
-  const stages = (suite.checks ?? []).map(checkStage);
-  for (const { target, filter = '' } of suite.kvm?.binaries ?? []) {
+const SCRIPTS = {
+  fuzz: ['test/runner/fuzz.mjs', 'run'],
+  chaos: ['test/runner/bundled.mjs', 'chaos'],
+} as const;
+
+/** The whole run counts as one test. */
+async function script(run: Run, { name, args }: NonNullable<Suite['script']>): Promise<Count> {
+  const { ok, output } = await run(['node', ...SCRIPTS[name], ...args]);
+  if (ok) return { passed: 1, failed: 0, failures: [], skips: [] };
+  return stageFailure(output.split('\n').findLast((line) => /FAILED|to reproduce/.test(line)));
+}
+
+const usesHostVm = (suite: Suite): boolean => suite.xen === true || hostVmKernel(suite) !== undefined;
+
+/** The stages that run Rust test binaries on the host that the suite needs. */
+function binaryStages(suite: Suite): SuiteStage[] {
+  const common = { lane: 'exclusive', scope: 'engine', is_one_core: usesHostVm(suite) } as const;
+  const stages = (suite.kvm?.binaries ?? []).map(({ target, filter = '' }): SuiteStage => {
     const name = target.join(' ').replace(/^--(?:test )?/, '');
-    stages.push({ name, lane: 'exclusive', run: (run) => testBinary(run, suite, target, [filter]) });
-  }
-  if (suite.qemu !== undefined)
-    stages.push({ name: 'qemu', lane: 'exclusive', run: (run) => qemu(run, suite) });
-  if (hasStressStage(suite))
-    stages.push({ name: 'stress', lane: 'exclusive', run: (run) => stress(run, suite) });
-  for (const project of PROJECTS) {
-    const files = filesOf(project).filter((file) => runsTest(suite, 'vitest', file));
-    if (files.length > 0)
-      stages.push({
-        name: project,
-        lane: 'foreground',
-        run: (run) => vitest(run, suite.name, project, files),
-      });
-  }
+    return { ...common, name, run: (run) => testBinary(run, suite, target, [filter]) };
+  });
+  if (suite.qemu !== undefined) stages.push({ ...common, name: 'qemu', run: (run) => qemu(run, suite) });
+  if (hasStressStage(suite)) stages.push({ ...common, name: 'stress', run: (run) => stress(run, suite) });
+  return stages;
+}
+
+function vitestStages(suite: Suite, project: Project, project_files: readonly string[]): SuiteStage[] {
+  const files = project_files.filter((file) => runsTest(suite, 'vitest', file));
+  const stage = (name: string, own: readonly string[]): SuiteStage => ({
+    name,
+    lane: 'foreground',
+    scope: 'all',
+    run: (run) => vitest(run, `${suite.name}-${name}`, project, own),
+  });
+  const others = files.filter((file) => !ONE_CORE_FILES.includes(file));
+  return [
+    ...(others.length > 0 ? [stage(project, others)] : []),
+    ...files
+      .filter((file) => ONE_CORE_FILES.includes(file))
+      .map((file) => ({
+        ...stage(basename(file, '.test.ts'), [file]),
+        is_one_core: true,
+        writes_packages: PACKAGE_WRITERS.includes(file),
+      })),
+  ];
+}
+
+/** `filesOf` reads every test file, so all suites share one listing. */
+let listing: readonly { project: Project; files: readonly string[] }[] | undefined;
+
+export function stagesOf(suite: Suite): SuiteStage[] {
+  listing ??= PROJECTS.map((project) => ({ project, files: filesOf(project) }));
+  const stages: SuiteStage[] = [
+    ...(suite.checks ?? []).map((check): SuiteStage => ({
+      ...checkStage(check),
+      scope: check === 'lint' ? 'all' : 'engine',
+    })),
+    ...binaryStages(suite),
+    ...listing.flatMap(({ project, files }) => vitestStages(suite, project, files)),
+  ];
+  const wanted = suite.script;
+  if (wanted !== undefined)
+    stages.push({ name: wanted.name, lane: 'exclusive', scope: 'all', run: (run) => script(run, wanted) });
   return stages.map((stage) => ({ ...stage, name: `${suite.name}/${stage.name}` }));
+}
+
+/** Builds what test/host-vm/cargo-test.sh would build for these suites. */
+export function buildForHostVm(suites: readonly Suite[]): Stage[] {
+  // The suite `backports` calls that script from a Vitest file.
+  if (!suites.some((suite) => usesHostVm(suite) || suite.name === 'backports')) return [];
+  const targets = [...new Set(suites)]
+    .flatMap(({ kvm }) => kvm?.binaries ?? [])
+    .flatMap(({ target }) => target);
+  const build = async (run: Run): Promise<Count> => {
+    const count = await cargo(run, [...QEMU_TARGET, ...targets, '--no-run']);
+    await run(['cargo', 'build', '--locked', '--profile', 'test', '-p', 'kemari-preload'], 'native');
+    return count;
+  };
+  return [{ name: 'build for the host VM', lane: 'exclusive', run: build }];
 }
 
 /** `npm run test:fast`: the tests that need no guest and no cluster. */
 export function fastStages(): Stage[] {
   return [
     ...(['simulator', 'simulator-faults', 'models', 'cargo'] as const).map(checkStage),
-    { name: 'unit', lane: 'foreground', run: (run) => vitest(run, 'fast', 'unit', []) },
-    { name: 'isolated', lane: 'foreground', run: (run) => vitest(run, 'fast', 'isolated', []) },
+    { name: 'unit', lane: 'foreground', run: (run) => vitest(run, 'fast-unit', 'unit', []) },
+    { name: 'isolated', lane: 'foreground', run: (run) => vitest(run, 'fast-isolated', 'isolated', []) },
   ];
 }

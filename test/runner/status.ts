@@ -1,48 +1,69 @@
 // Decides which long suites have passed on a tree, and formats the table of `npm run test:long -- --status`.
-import type { SuiteResult } from './results.js';
+import type { Work } from './plan.js';
+import { wallSeconds, type StageResult } from './results.js';
+import type { SuiteStage } from './stages.js';
 import type { Suite } from './suites.js';
 import { digestFor, type Tree } from './tree.js';
 
 export interface SuiteStatus {
   readonly suite: Suite;
-  /** `outdated`: the suite has run only on other trees. `all skipped`: it ran no test. */
-  readonly state: 'passed' | 'passed with skips' | 'all skipped' | 'failed' | 'outdated' | 'not run';
-  /** The last result on this tree, or else the last one on any tree. */
-  readonly result?: SuiteResult;
+  /**
+   * `incomplete`: only some stages have run on this tree. `outdated`: the suite has run only on other trees.
+   * `all skipped`: it ran no test.
+   */
+  readonly state:
+    'passed' | 'passed with skips' | 'all skipped' | 'failed' | 'incomplete' | 'outdated' | 'not run';
+  /** The last result of each stage on this tree. For an outdated suite, the last ones on any tree. */
+  readonly results: readonly StageResult[];
+  /** The stages that `--resume` runs. */
+  readonly pending: readonly SuiteStage[];
 }
 
-/** `results` are in the order of their runs. */
-export function statusOf(suite: Suite, tree: Tree, results: readonly SuiteResult[]): SuiteStatus {
-  const own = results.filter((result) => result.suite === suite.name);
-  const current = own.findLast(({ digest }) => digest === digestFor(suite, tree));
-  const result = current ?? own.at(-1);
-  if (result === undefined) return { suite, state: 'not run' };
-  if (current === undefined) return { suite, state: 'outdated', result };
-  if (result.failed > 0) return { suite, state: 'failed', result };
-  if (result.passed === 0) return { suite, state: 'all skipped', result };
-  return { suite, state: result.skips.length > 0 ? 'passed with skips' : 'passed', result };
+const sum = (results: readonly StageResult[], key: 'passed' | 'failed'): number =>
+  results.reduce((total, result) => total + result[key], 0);
+
+/** `stored` is in the order of the runs. */
+export function statusOf({ suite, stages }: Work, tree: Tree, stored: readonly StageResult[]): SuiteStatus {
+  const currentOf = ({ name, scope }: SuiteStage): StageResult | undefined =>
+    stored.findLast(({ stage, digest }) => stage === name && digest === digestFor(suite, scope, tree));
+  const results = stages.flatMap((stage) => currentOf(stage) ?? []);
+  const pending = stages.filter((stage) => currentOf(stage)?.failed !== 0);
+  if (results.length === 0) {
+    const old = stages.flatMap(({ name }) => stored.findLast(({ stage }) => stage === name) ?? []);
+    return { suite, state: old.length === 0 ? 'not run' : 'outdated', results: old, pending };
+  }
+  if (sum(results, 'failed') > 0) return { suite, state: 'failed', results, pending };
+  if (pending.length > 0) return { suite, state: 'incomplete', results, pending };
+  if (sum(results, 'passed') === 0) return { suite, state: 'all skipped', results, pending: stages };
+  const has_skips = results.some(({ skips }) => skips.length > 0);
+  return { suite, state: has_skips ? 'passed with skips' : 'passed', results, pending };
 }
 
 /** A skip depends on the machine, so another run would skip the same tests. */
-export const hasPassed = ({ state }: SuiteStatus) => state === 'passed' || state === 'passed with skips';
+export const hasPassed = ({ state }: SuiteStatus): boolean =>
+  state === 'passed' || state === 'passed with skips';
 
-function row({ suite, state, result }: SuiteStatus): string[] {
-  if (result === undefined) return [suite.name, state];
-  const { passed, failed, skips, commit, duration_s, time } = result;
-  const counts = [passed, failed, skips.length].map(String);
-  return [suite.name, state, ...counts, commit, `${duration_s} s`, time.slice(0, 16).replace('T', ' ')];
+function row({ suite, state, results }: SuiteStatus): string[] {
+  const last = results.toSorted((a, b) => a.time.localeCompare(b.time)).at(-1);
+  if (last === undefined) return [suite.name, state];
+  const skips = results.flatMap((result) => result.skips);
+  const counts = [sum(results, 'passed'), sum(results, 'failed'), skips.length].map(String);
+  const commits = [...new Set(results.map(({ commit }) => commit))].join(',');
+  const date = last.time.slice(0, 16).replace('T', ' ');
+  return [suite.name, state, ...counts, commits, `${wallSeconds(results)} s`, date];
 }
 
-/** The table, the tests that were skipped on this tree, and a total. */
+/** The table, the skipped tests and the remaining stages of the suites that ran on this tree, and the totals. */
 export function statusLines(statuses: readonly SuiteStatus[], tree: Tree): string[] {
   const header = ['SUITE', 'RESULT', 'PASSED', 'FAILED', 'SKIPPED', 'COMMIT', 'DURATION', 'DATE (UTC)'];
   const rows = [header, ...statuses.map(row)];
   const width = (column: number) => Math.max(...rows.map((cells) => cells[column]?.length ?? 0));
   const table = rows.map((cells) => cells.map((cell, column) => cell.padEnd(width(column))).join('  '));
-  const skips = statuses
-    .filter(({ state }) => state !== 'outdated')
-    .flatMap(({ suite, result }) => (result?.skips ?? []).map((skip) => ({ suite, ...skip })))
-    .map(({ suite, test, reason }) => `skipped: ${suite.name} > ${test}: ${reason ?? 'no reason'}`);
+  const current = statuses.filter(({ state }) => state !== 'outdated' && state !== 'not run');
+  const results = current.flatMap((status) => status.results);
+  const skips = results.flatMap(({ stage, skips }) =>
+    skips.map(({ test, reason }) => `skipped: ${stage} > ${test}: ${reason ?? 'no reason'}`),
+  );
   const passed = statuses.filter(hasPassed);
   const partial = passed.filter(({ state }) => state === 'passed with skips').length;
   const total = `${passed.length} of ${statuses.length} suites passed on this tree (${tree.commit})`;
@@ -50,6 +71,8 @@ export function statusLines(statuses: readonly SuiteStatus[], tree: Tree): strin
     ...table.map((line) => line.trimEnd()),
     '',
     ...skips,
+    ...current.flatMap(({ pending }) => pending.map(({ name }) => `still to pass: ${name}`)),
+    `wall time of the results on this tree: ${Math.ceil(wallSeconds(results) / 60)} min`,
     partial === 0 ? total : `${total}, ${partial} of them with skips`,
   ];
 }

@@ -5,10 +5,11 @@ import { expect, test } from 'vitest';
 import { PROJECT } from '../lab/project.js';
 import { readDurations } from './durations.js';
 import { suiteNeeds } from './needs.js';
+import { ONE_CORE_FILES } from './one-core.js';
 import { PROJECTS, filesOf } from './projects.js';
-import { SUITES, hostVmKernel, longSuites, runsTest, suiteOf } from './select.js';
+import { SUITES, hostVmKernel, longSuites, runsTest, selectSuites, suiteOf } from './select.js';
 import { stagesOf } from './stages.js';
-import { DEFAULT_SUITE, GATE, LONG_SUITES } from './suites.js';
+import { CORE_SUITE, DEFAULT_SUITE, GATE, LONG_SUITES } from './suites.js';
 
 const read = (file: string) => readFileSync(join(PROJECT, file), 'utf8');
 const paths = readdirSync(join(PROJECT, 'native/tests/qemu'), { recursive: true, encoding: 'utf8' })
@@ -121,7 +122,9 @@ test('every check runs in exactly one suite', () => {
 
 test.for(SUITES)('suite $name has a unique name, a stage and buildable images', (suite) => {
   expect(SUITES.filter(({ name }) => name === suite.name)).toHaveLength(1);
-  expect(stagesOf(suite)).not.toEqual([]);
+  const names = stagesOf(suite).map(({ name }) => name);
+  expect(names).not.toEqual([]);
+  expect(names).toEqual([...new Set(names)]);
   const guests = suiteNeeds([suite]).targets.filter((target) => target.startsWith('guest'));
   const folders = guests.map((guest) => (guest === 'guest' ? 'small' : guest.replace('guest-', '')));
   expect(folders.filter((folder) => !existsSync(join(PROJECT, 'test/guests', folder, 'build.sh')))).toEqual(
@@ -187,4 +190,23 @@ test('a test that selects kvm-log itself runs once on each kernel', () => {
   expect(suitesOf('kvm::dirty_log::a')).toEqual(['kvm', 'kvm-log-6.1']);
   expect(suitesOf('kvm::clocks::a')).toEqual(['kvm', 'kvm-log']);
   expect(suitesOf('kvm_swap::a')).toEqual(['kvm-log-6.1', 'kvm-swap']);
+});
+
+test.for(KINDS)('--release leaves out only core, and runs each of its %s tests on this machine', (kind) => {
+  const release = selectSuites(['--release', '--gate']);
+  expect(SUITES.filter((suite) => !release.includes(suite))).toEqual([CORE_SUITE]);
+  const native = release.filter(({ kvm, xen }) => kvm === undefined && xen !== true);
+  const core = TESTS[kind].map(({ name }) => name).filter((name) => runsTest(CORE_SUITE, kind, name));
+  expect(core.filter((name) => !native.some((suite) => runsTest(suite, kind, name)))).toEqual([]);
+});
+
+test('--release prepares the fuzzers and the chaos runs', () => {
+  const { targets, packages } = suiteNeeds(longSuites(['fuzz', 'chaos-witness']));
+  expect(targets).toEqual(['guest', 'fuzz', 'build', 'guest-disk']);
+  expect(packages).toEqual(expect.arrayContaining(['g++', 'corosync-qnetd']));
+});
+
+test.for(ONE_CORE_FILES)('%s runs one host VM at a time', (file) => {
+  expect(read(file)).toMatch(/host-vm\/(?:run\.sh|cargo-test\.sh|program\.js)/);
+  expect(read(file)).not.toMatch(/concurrent|Promise\.all/);
 });

@@ -59,6 +59,12 @@ export interface Suite {
   readonly kvm?: KvmOptions;
   /** Runs the QEMU tests in dom0 of the Xen host VM. */
   readonly xen?: boolean;
+  /** An npm script that is the suite's only stage. `limit_s` is the time limit that its arguments set. */
+  readonly script?: {
+    readonly name: 'fuzz' | 'chaos';
+    readonly args: readonly string[];
+    readonly limit_s?: number;
+  };
   /** The suite packages or reads the manual, so a change of the manual outdates its stored result. */
   readonly ships_manual?: boolean;
   /** Prefixes of other files that the suite uses without an import. A change of them outdates its stored result. */

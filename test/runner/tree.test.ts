@@ -13,11 +13,15 @@ import { dirname, join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { commitAll } from '../fixtures/git.js';
 import { SUITES } from './select.js';
+import type { Scope } from './stages.js';
 import { readTree } from './tree.js';
 
 let root: string;
 const file = (name: string) => join(root, name);
-const digests = () => readTree(root)?.digests ?? {};
+const digests = (scope: Scope = 'all'): Record<string, string> =>
+  Object.fromEntries(
+    Object.entries(readTree(root)?.digests ?? {}).map(([name, both]) => [name, both[scope]]),
+  );
 
 function write(name: string, text: string): void {
   mkdirSync(dirname(file(name)), { recursive: true });
@@ -43,8 +47,8 @@ test('each kind of uncommitted change alters the digests, and committing it does
   const step = () => {
     const changed = readTree(root);
     expect(changed?.commit).toMatch(/^[\da-f]+-dirty$/);
-    expect(seen).not.toContain(changed?.digests['engine']);
-    seen.add(changed?.digests['engine']);
+    expect(seen).not.toContain(changed?.digests['engine']?.all);
+    seen.add(changed?.digests['engine']?.all);
     const commit = commitAll(root);
     expect(readTree(root)).toEqual({ ...changed, commit });
   };
@@ -121,5 +125,23 @@ test.for<[string, string[]]>([
   const before = digests();
   appendFileSync(file(name), '\nedited');
   const after = digests();
+  expect(ALL.filter((suite) => after[suite] !== before[suite])).toEqual(outdated);
+});
+
+test.for<[string, string[]]>([
+  ['src/main.ts', ['default']],
+  ['test/lab/lab.ts', ['default']],
+  ['test/scenarios/xen/power-cut.ts', ['default']],
+  ['README.md', ['default']],
+  ['native/src/lib.rs', ALL],
+  ['test/host-vm/xen/xen.ts', ALL],
+  ['test/lab/project.ts', ALL],
+  ['native/tests/qemu/media/drives.rs', ['default', 'devices', 'xen']],
+])('an edit of %s outdates exactly the Rust stages that depend on it', ([name, outdated]) => {
+  for (const [source, text] of Object.entries({ [name]: '', ...SOURCES })) write(source, text);
+  commitAll(root);
+  const before = digests('engine');
+  appendFileSync(file(name), '\nedited');
+  const after = digests('engine');
   expect(ALL.filter((suite) => after[suite] !== before[suite])).toEqual(outdated);
 });

@@ -5,17 +5,18 @@ import { join } from 'node:path';
 import { execaSync } from 'execa';
 import { importsOf, inputsOf } from './inputs.js';
 import { SUITES } from './select.js';
+import type { Scope } from './stages.js';
 import type { Suite } from './suites.js';
 
 export interface Tree {
   /** The commit of HEAD, with the suffix `-dirty` if the tree differs from it. */
   readonly commit: string;
-  /** For the name of each suite, the digest of the files on which its result depends. */
-  readonly digests: Readonly<Record<string, string>>;
+  /** For the name of each suite, the digests of the files on which the results of its stages depend. */
+  readonly digests: Readonly<Record<string, Readonly<Record<Scope, string>>>>;
 }
 
-export function digestFor({ name }: Suite, tree: Tree): string {
-  const digest = tree.digests[name];
+export function digestFor({ name }: Suite, scope: Scope, tree: Tree): string {
+  const digest = tree.digests[name]?.[scope];
   if (digest === undefined)
     throw new Error(`the tree has no digest for the suite ${name}; run the command again`);
   return digest;
@@ -33,7 +34,7 @@ function readEntry(path: string): { digest: string; text: string } | undefined {
 }
 
 /** Null if `root` is not a Git checkout. */
-export function readTree(root: string): Tree | null {
+export function readTree(root: string, suites: readonly Suite[] = SUITES): Tree | null {
   const git = (...args: string[]) => execaSync('git', args, { cwd: root, reject: false });
   const head = git('rev-parse', '--short', 'HEAD');
   const list = git('ls-files', '-z', '--cached', '--others', '--exclude-standard');
@@ -52,9 +53,13 @@ export function readTree(root: string): Tree | null {
         ['name', 'digest'],
       ),
     );
+  const digestsOf = (suite: Suite): Record<Scope, string> => ({
+    engine: digestOf(inputsOf(suite, 'engine', imports)),
+    all: digestOf(inputsOf(suite, 'all', imports)),
+  });
   const is_dirty = git('--no-optional-locks', 'status', '--porcelain', '--untracked-files').stdout !== '';
   return {
     commit: head.stdout + (is_dirty ? '-dirty' : ''),
-    digests: Object.fromEntries(SUITES.map((suite) => [suite.name, digestOf(inputsOf(suite, imports))])),
+    digests: Object.fromEntries(suites.map((suite) => [suite.name, digestsOf(suite)])),
   };
 }
