@@ -247,7 +247,7 @@ export const LONG_SUITES: readonly Suite[] = [
     name: 'kvm',
     description: 'Linux guests under KVM, in an emulated host VM if this machine has no KVM',
     packages: ['ovmf', 'stress-ng'],
-    images: ['guest-pc', 'guest-stress'],
+    images: ['guest-pc', 'guest-stress', 'last-release'],
     qemu: ['kvm_'],
     repeats: modules('kvm'),
     kvm: {},
@@ -259,8 +259,8 @@ export const LONG_SUITES: readonly Suite[] = [
     images: ['guest-pc', 'guest-stress'],
     qemu: [],
     repeats: ['kvm_', ...modules('kvm')],
-    // The suites kvm and kvm-swap already cover these tests with kvm-log.
-    omits: KVM_LOG_TESTS,
+    // The suites kvm and kvm-swap already cover these tests with kvm-log. The upgrade does not depend on the tracker.
+    omits: [...KVM_LOG_TESTS, ...modules('kvm_upgrade')],
     kvm: { tracker: 'kvm-log' },
   },
   {
