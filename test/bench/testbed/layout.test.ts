@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { PROJECT } from '../../lab/project.js';
-import { SMALL, specOf } from './machine.js';
+import { COPIES, SMALL, specOf } from './machine.js';
 
 // native/tests/qemu/kvm_guest.rs reads the JSON file, because it cannot parse domain XML.
 test('virt-install.json lists the hardware that the agent derives from virt-install.xml', async () => {
@@ -15,4 +15,22 @@ test('virt-install.json lists the hardware that the agent derives from virt-inst
     run: '/run/test',
   });
   expect(machine).toMatchObject(listed);
+});
+
+test('a layout keeps the vCPUs and the replicated disk of the guest', async () => {
+  const { machine } = await specOf({
+    machine: { ...COPIES, vcpus: 2, layout: 'virt-install' },
+    host: 'n2',
+    run: '/run/test',
+  });
+  expect(machine).toMatchObject({
+    vcpus: 2,
+    disks: [
+      {
+        source: { path: '/run/test/copies-n2.img' },
+        marks: '/run/test/copies-n2.marks',
+        properties: { bus: 'pci.4' },
+      },
+    ],
+  });
 });

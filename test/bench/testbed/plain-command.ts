@@ -18,7 +18,7 @@ const withEventfds = (device: string): string => device.replace('ioeventfd=off',
 /** The options to rewrite, matched by value prefix. All must be present. */
 const CHANGES: readonly (readonly [option: string, start: string, change: Change])[] = [
   ['-netdev', 'tap,', (_, { tap }) => `tap,id=net0,ifname=${tap},script=no,downscript=no,vhost=off`],
-  ['-device', 'virtio-net-pci,', (value, { mac }) => withEventfds(value).replace(/mac=[^,]*/, `mac=${mac}`)],
+  ['-device', 'virtio-net-pci,', (value, { mac }) => value.replace(/mac=[^,]*/, `mac=${mac}`)],
   [
     '-object',
     'memory-backend-file,id=ram,',
@@ -35,8 +35,10 @@ const DISK_CHANGES: typeof CHANGES = [
     (_, { disk = '' }) =>
       `driver=file,node-name=disk0,filename=${disk},cache.direct=on,aio=native,discard=unmap`,
   ],
-  ['-device', 'virtio-blk-pci,', withEventfds],
 ];
+
+/** The engine's end of the guest agent channel. Only some machines have one. */
+const AGENT_SOCKET = /^socket,id=guest-agent,fd=\d+$/;
 
 /** The options to remove: the engine's monitor connections and -incoming. */
 const DROPPED = /^-chardev \w+,id=(talk|orders),|^-qmp |^-incoming /;
@@ -66,7 +68,8 @@ export function plainCommand(command: readonly string[], machine: PlainMachine):
     const names = [...missing].map(([option, start]) => `${option} ${start}`).join('; ');
     throw new Error(`the protected guest's QEMU was not started with: ${names}`);
   }
-  const rest = result.filter((word) => word.includes('/proc/self/fd') || /(^|,)fd=/.test(word));
+  const plain = result.map((word) => withEventfds(word).replace(AGENT_SOCKET, 'null,id=guest-agent'));
+  const rest = plain.filter((word) => word.includes('/proc/self/fd') || /(^|,)fd=/.test(word));
   if (rest.length > 0) throw new Error(`the unprotected guest cannot have the engine's ${rest.join(' ')}`);
-  return result;
+  return plain;
 }

@@ -34,6 +34,16 @@ describe('the unprotected guest', () => {
     ]);
   });
 
+  test('keeps the guest agent channel, and gives every virtio device ioeventfds', () => {
+    const more = ['-device', 'virtio-serial-pci,ioeventfd=off', '-chardev', 'socket,id=guest-agent,fd=20'];
+    expect(plainCommand([...guarded, ...more], machine).slice(-4)).toEqual([
+      '-device',
+      'virtio-serial-pci,ioeventfd=on',
+      '-chardev',
+      'null,id=guest-agent',
+    ]);
+  });
+
   test('rejects an unexpected command line', () => {
     const other = guarded.map((word) => word.replace('tap,', 'socket,'));
     expect(() => plainCommand(other, machine)).toThrow(/not started with: -netdev tap,/);

@@ -19,6 +19,12 @@ const HOSTS = { primary: 'n1', secondary: 'n2' } as const;
 const ROLES = ['primary', 'secondary'] as const;
 const coloStatus = v.object({ mode: v.string(), reason: v.string() });
 
+/**
+ * Clears the root complex base address (RCBA) of q35's LPC bridge, at offset 0xf0 of PCI function 00:1f.0. QEMU 7.2 maps
+ * that window at each load of the device state, and the secondary aborts if it is mapped already. The guests do not use it.
+ */
+const DISABLE_RCBA = ['o /w 0xcf8 0x8000f8f0', 'o /w 0xcfc 0'];
+
 export interface ColoOptions {
   readonly machine: Machine;
   /** Process id of the protected guest's QEMU. */
@@ -50,13 +56,15 @@ export class ColoGuest {
   /** Boots the guest and returns when it answers in COLO mode. */
   async start(): Promise<void> {
     const hasDisk = this.#options.machine.disk_mode !== undefined;
-    if (hasDisk) await copySystem(this.#files('primary').disk);
+    if (hasDisk) await copySystem(this.#files('primary').disk, this.#options.machine.data_image);
     const preload = await compile('colo-preload', this.#testbed.run, ['-shared', '-fPIC']);
     await this.#launch('primary', preload);
     await guestIsUp(this.#testbed, this.address);
     await this.#options.prepare(this.address);
     // Both disks must be equal when COLO starts. COLO resumes the guest.
     await this.#qmp('primary', 'stop');
+    for (const line of DISABLE_RCBA)
+      await this.#qmp('primary', 'human-monitor-command', { 'command-line': line });
     if (hasDisk) await this.#copyDisk();
     await this.#launch('secondary', preload);
     // The secondary receives its input only from the primary.

@@ -1,4 +1,6 @@
 // Boots one guest as each contender. All of Kemari's contenders share one protected guest and change its settings.
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { TuningChange } from '../../../src/engine/messages.js';
 import { Fixture } from '../fixture.js';
@@ -101,9 +103,23 @@ function coloGuest(colo: ColoGuest, name: Colo): Guest {
   };
 }
 
+const IDLE_DISK_BYTES = 16 << 20;
+
+/** The layout has a disk, so a guest that runs from RAM gets an empty one. */
+async function withIdleDisk({ run }: Testbed, machine: Machine): Promise<Machine> {
+  const data_image = join(run, 'idle.img');
+  await writeFile(data_image, Buffer.alloc(IDLE_DISK_BYTES));
+  return { ...machine, disk_mode: 'replicated', data_image };
+}
+
 export async function bootLineup(testbed: Testbed, options: LineupOptions): Promise<Lineup> {
-  const { machine, contenders, prepare, say } = options;
-  const fixture = await Fixture.set(testbed, machine, { sync_mode: undefined, withSolo: false, say });
+  const { contenders, prepare, say } = options;
+  const usesDisk = options.machine.disk_mode !== undefined;
+  const machine = usesDisk ? options.machine : await withIdleDisk(testbed, options.machine);
+  const fixture = await Fixture.set(testbed, machine, {
+    ...{ sync_mode: undefined, withSolo: false, withoutMirror: true, say },
+    ...(!usesDisk && { diskAnswers: () => Promise.resolve(true) }),
+  });
   for (const subject of [fixture.plain, fixture.guarded])
     await measured(subject, ({ address }) => prepare(address));
   const { qemu_pid, tuning } = await fixture.pair.primary.status();

@@ -57,23 +57,25 @@ async function timedRedis(testbed: Testbed, settings: Settings, address: string)
   return new Map([...rates].map(([kind, rate]) => [`Redis ${kind}`, rate]));
 }
 
+const LAYOUT = 'virt-install';
+
 export const GROUPS: readonly WorkloadGroup[] = [
   {
-    machine: SMALL,
+    machine: { ...SMALL, image: 'guest-pc', vcpus: 4, layout: LAYOUT },
     workloads: [
       echo('versus-echo', 'Echo, identical replies', ECHO_PORT, ECHO_REQUEST),
       echo('versus-differing', 'Echo, differing replies', SERVICE_PORT, TIME_REQUEST),
     ],
   },
   {
-    machine: DEBIAN,
+    machine: { ...DEBIAN, layout: LAYOUT },
     workloads: [
       single({ name: 'versus-http', title: 'HTTP' }, http),
       { name: 'versus-redis', title: 'Redis', unit: 'requests/s', run: timedRedis },
     ],
   },
   {
-    machine: COPIES,
+    machine: { ...COPIES, vcpus: 2, layout: LAYOUT },
     prepare: preparePgbench,
     workloads: [single({ name: 'versus-pgbench', title: 'pgbench', unit: 'transactions/s' }, remotePgbench)],
   },
