@@ -6,6 +6,7 @@ import { UsageError, parseArguments } from './arguments.js';
 import { DENSITY } from './density/measure.js';
 import { HEAVY } from './heavy/run.js';
 import { KVM } from './kvm/measure.js';
+import { MACHINES } from './machines/run.js';
 import { NAMES } from './measures/all.js';
 import { OUTAGE } from './outage/run.js';
 import { FIELDS } from './report/fields.js';
@@ -22,6 +23,7 @@ const MEASURES = {
   density: DENSITY.map(({ name }) => name),
   heavy: HEAVY,
   kvm: KVM.map(({ name }) => name),
+  machines: MACHINES.map(({ name }) => name),
   outage: OUTAGE,
   site: SITE.map(({ name }) => name),
   versus: VERSUS,
@@ -61,7 +63,13 @@ describe('benchmark arguments', () => {
     });
   });
 
+  test('--rounds changes only the number of rounds', () => {
+    expect(parseArguments(['--versus', '--rounds', '5'], MEASURES).settings).toEqual({ ...FULL, rounds: 5 });
+  });
+
   test.each([
+    [['--rounds', '0'], /--rounds needs a positive integer/],
+    [['--rounds'], /--rounds needs a positive integer/],
     [['--fast'], /unknown argument --fast; usage: npm run bench/],
     [['--only'], /--only needs one of: scan, layout, ram-size, disk-reads, pause, echo/],
     [['--only', 'ech'], /--only needs one of: scan/],

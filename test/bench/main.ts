@@ -4,6 +4,7 @@
 // npm run bench -- --cluster [--quick] [--json] [--only NAME]: failover and switchover downtime.
 // npm run bench -- --outage [--quick] [--json] [--only NAME] [--skip NAME] [--pacemaker 3.0]: the gap before and after kemari tune.
 // npm run bench -- --kvm [--quick] [--json] [--only NAME]: KVM events per checkpoint, and the pause with tracker=kvm-log.
+// npm run bench -- --machines [--quick] [--json] [--only NAME]: the pause by chipset, vCPUs, accelerator and QEMU version.
 // npm run bench -- --versus [--quick] [--json] [--only NAME]: comparison with COLO and VirtualDomain.
 // npm run bench -- --density [--quick] [--json] [--only NAME]: the cost of idle VMs, and concurrent initial syncs.
 // npm run bench -- --heavy [--quick] [--json] [--only NAME]: guests that write to gigabytes of memory.
@@ -32,6 +33,8 @@ import { HEAVY, measureHeavy } from './heavy/run.js';
 import { costsTable, workTable } from './heavy/table.js';
 import { KVM } from './kvm/measure.js';
 import { measureKvm, rerunInHostVm } from './kvm/run.js';
+import { MACHINES, measureMachines } from './machines/run.js';
+import { machinesTable } from './machines/table.js';
 import { NAMES } from './measures/all.js';
 import { OUTAGE, measureOutage } from './outage/run.js';
 import { evaluate, measuresOf } from './report/fields.js';
@@ -56,6 +59,7 @@ const MEASURES: Readonly<Record<Subject, readonly string[]>> = {
   density: DENSITY.map(({ name }) => name),
   heavy: HEAVY,
   kvm: KVM.map(({ name }) => name),
+  machines: MACHINES.map(({ name }) => name),
   outage: OUTAGE,
   site: SITE.map(({ name }) => name),
   versus: VERSUS,
@@ -115,7 +119,7 @@ async function warnWhenBusy(): Promise<void> {
 }
 
 async function report({ results, failures }: Run): Promise<void> {
-  const { rows, pauses, checkpoints, comparisons, heavy, bulk, figures, reasons, accel } = results;
+  const { rows, pauses, checkpoints, comparisons, heavy, bulk, machines, figures, reasons, accel } = results;
   // Metrics of other subjects appear only in the JSON, as not measured.
   const verdicts = evaluate(figures).filter(({ field }) =>
     measuresOf(field).some((name) => MEASURES[wanted.subject].includes(name)),
@@ -131,6 +135,9 @@ async function report({ results, failures }: Run): Promise<void> {
   );
   section('Bulk loads: median (min - max); CPU time of QEMU + primary + secondary', bulk, () =>
     bulkTable(bulk),
+  );
+  section("Halted guest, ms: median pause (QEMU's CPU time per checkpoint)", machines, () =>
+    machinesTable(machines),
   );
   section('Workloads: median (min - max) over all rounds', rows, () =>
     wanted.subject === 'engine' || wanted.subject === 'site' ? detailsTable(rows) : spreadsTable(rows),
@@ -173,6 +180,7 @@ async function report({ results, failures }: Run): Promise<void> {
     comparisons,
     heavy,
     bulk,
+    machines,
   };
   await writeFile(join(OUTPUT, 'bench.json'), `${JSON.stringify(result, undefined, 2)}\n`);
   reporter.say(`chart written to ${picture}; total time ${run.seconds} s`);
@@ -195,6 +203,7 @@ async function measure(): Promise<Run> {
   place = testbed;
   if (wanted.subject === 'bulk') return await measureBulk(testbed, wanted, reporter);
   if (wanted.subject === 'heavy') return await measureHeavy(testbed, wanted, reporter);
+  if (wanted.subject === 'machines') return await measureMachines(testbed, wanted, reporter);
   if (wanted.subject === 'site') return await measureSite(testbed, wanted, reporter);
   if (wanted.subject === 'versus') return await measureVersus(testbed, wanted, reporter);
   if (wanted.subject === 'xen') return await measureXen(testbed, wanted, reporter);

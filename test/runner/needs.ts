@@ -94,6 +94,18 @@ function bulkNeeds(args: readonly string[]): Needs {
   return withGuests(packages, database.length > 0 ? ['build', 'guest-disk'] : ['build'], 4600);
 }
 
+/** Prepares only the selected parts, because Debian 13 and the last release take minutes to build. */
+function machinesNeeds(args: readonly string[]): Needs {
+  const only = args.filter((_, index) => args[index - 1] === '--only');
+  const of = (suffix: string, need: string): string[] =>
+    only.length === 0 || only.some((name) => name.endsWith(suffix)) ? [need] : [];
+  return withGuests(of('-debian-13', 'debootstrap'), [
+    'build',
+    ...of('-debian-13', 'debian-13'),
+    ...of('-release', 'last-release'),
+  ]);
+}
+
 /** The needs of a script that runs no suite, or undefined if there is no such script. */
 export function scriptNeeds(script: string, args: readonly string[]): Needs | undefined {
   const bootstrap = [...CLUSTER, 'debootstrap', 'e2fsprogs'];
@@ -143,6 +155,7 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
           : withGuests([...bootstrap, ...QUORUM_DEVICE], ['build', 'guest-disk'], 7000);
       }
       if (args.includes('--heavy')) return heavyNeeds(args);
+      if (args.includes('--machines')) return machinesNeeds(args);
       if (args.includes('--bulk')) return bulkNeeds(args);
       // A protected Debian guest of 1 GiB, its replica, and an unprotected guest.
       const memory_mib = 4600;
@@ -155,7 +168,11 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
       if (args.includes('--versus')) {
         // COLO adds two more copies of that guest, and its secondary keeps a third as a cache.
         const packages = [...bootstrap, ...libvirt, 'redis-tools', 'wrk'];
-        return withGuests(packages, ['build', 'guest-debian', 'guest-disk'], memory_mib + 3 * 1024);
+        return withGuests(
+          packages,
+          ['build', 'guest-pc', 'guest-debian', 'guest-disk'],
+          memory_mib + 3 * 1024,
+        );
       }
       return args.includes('--agent') || args.includes('--cluster')
         ? withGuests([...CLUSTER, ...libvirt], ['build'], memory_mib)

@@ -1,6 +1,7 @@
 // Collects the benchmark metrics and detail rows.
 import type { BulkOutcome } from '../bulk/outcome.js';
 import type { Outcome } from '../heavy/outcome.js';
+import type { MachineCost } from '../machines/table.js';
 import { ratios, summarize, type Summary } from '../statistics.js';
 import { checkpointRow, pauseRow, pausesOf, type CheckpointRow, type PauseRow } from './checkpoints.js';
 import type { Window } from '../testbed/pair.js';
@@ -26,6 +27,7 @@ export class Results {
   readonly comparisons: Comparison[] = [];
   readonly heavy: Outcome[] = [];
   readonly bulk: BulkOutcome[] = [];
+  readonly machines: MachineCost[] = [];
   /** The accelerator of the guests, once one has run. */
   accel: string | undefined;
   readonly #figures = new Map<FieldName, number>();

@@ -45,6 +45,13 @@ export function withPreload(library: string | undefined): string[] {
   return library === undefined ? [] : ['env', `LD_PRELOAD=${library}`];
 }
 
+export interface Launch extends Pick<Machine, 'preload' | 'environment'> {
+  /** The folder with the engine, if it is not the current build. */
+  readonly dist?: string;
+  /** A command that executes its remaining arguments in the same process. */
+  readonly wrapper?: readonly string[];
+}
+
 export class BenchEngine {
   readonly host: string;
   readonly #testbed: Testbed;
@@ -75,7 +82,7 @@ export class BenchEngine {
     testbed: Testbed,
     host: string,
     spec: EngineSpec,
-    { preload, environment = [] }: Pick<Machine, 'preload' | 'environment'> = {},
+    { preload, environment = [], dist = join(PROJECT, 'dist'), wrapper = [] }: Launch = {},
   ): Promise<BenchEngine> {
     const folder = spec.runtime_dir;
     const [file, log, pidFile] = ['spec.json', 'engine.log', 'pid'].map((name) => join(folder, name)) as [
@@ -87,7 +94,7 @@ export class BenchEngine {
     await rm(spec.control_socket, { force: true });
     await writeFile(file, JSON.stringify(spec));
     const script = 'echo $$ >"$1"; exec 2>>"$2" >/dev/null </dev/null; exec "${@:3}"';
-    const command = [...withPreload(preload), join(PROJECT, 'dist/kemari-engine'), '--spec', file];
+    const command = [...wrapper, ...withPreload(preload), join(dist, 'kemari-engine'), '--spec', file];
     const { child } = await testbed
       .host(host)
       .start(['bash', '-c', script, 'engine', pidFile, log, 'env', ...environment, ...command]);
