@@ -24,6 +24,7 @@ pub(crate) mod synic;
 mod tsc;
 mod vcpu;
 mod vcpu_cache;
+mod write_back;
 
 use std::ffi::{c_int, c_void};
 
@@ -115,7 +116,19 @@ pub(crate) unsafe fn forward(descriptor: c_int, request: u64, argument: *mut c_v
     }
 }
 
+/// Makes a request after all adjustments.
 pub(crate) unsafe fn real(descriptor: c_int, request: u64, argument: *mut c_void) -> c_int {
+    // SAFETY: the caller guarantees valid arguments.
+    unsafe {
+        if vcpu::saved().is_some() {
+            write_back::forward(descriptor, request, argument)
+        } else {
+            kernel(descriptor, request, argument)
+        }
+    }
+}
+
+unsafe fn kernel(descriptor: c_int, request: u64, argument: *mut c_void) -> c_int {
     // SAFETY: the caller guarantees valid arguments.
     let result = unsafe { libc::syscall(libc::SYS_ioctl, descriptor, request, argument) };
     c_int::try_from(result).unwrap_or(-1)

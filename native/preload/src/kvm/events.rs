@@ -87,3 +87,20 @@ pub(super) unsafe fn set(descriptor: c_int, requested: *const kvm_vcpu_events) -
     // SAFETY: `events` has the size that this request requires.
     unsafe { real(descriptor, SET_VCPU_EVENTS, (&raw mut events).cast()) }
 }
+
+/// Whether a write-back would change nothing. That is certain only if no event is in delivery.
+pub(super) fn is_same(read: &[u8], written: &[u8]) -> bool {
+    let parse = |bytes: &[u8]| {
+        let bytes: &[u8; size_of::<kvm_vcpu_events>()] = bytes.try_into().ok()?;
+        // SAFETY: the structure consists of integers.
+        let events = unsafe { bytes.as_ptr().cast::<kvm_vcpu_events>().read_unaligned() };
+        let injected = events.exception.injected | events.interrupt.injected | events.nmi.injected;
+        (injected | events.smi.pending | events.triple_fault.pending == 0).then_some(events)
+    };
+    let modes = |it: kvm_vcpu_events| (it.nmi.masked, it.smi.smm, it.smi.smm_inside_nmi);
+    parse(read)
+        .zip(parse(written))
+        .is_some_and(|(read, written)| {
+            written.flags & VALID_NMI_PENDING == 0 && modes(read) == modes(written)
+        })
+}
