@@ -3,7 +3,6 @@ import { mkdtemp, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { EngineSpec } from '../../../src/config/engine-spec.js';
-import type { Settings } from '../settings.js';
 import { BenchEngine } from '../testbed/engine.js';
 import { SMALL, specOf, syncKeyOf, type Machine } from '../testbed/machine.js';
 import type { Testbed } from '../testbed/testbed.js';
@@ -12,6 +11,9 @@ import { qemuUsage, type QemuUsage } from './usage.js';
 
 const HALTED: Machine = { ...SMALL, name: 'halted', number: 100 };
 const INTERVAL_MS = 10;
+/** Many short rounds keep changes of the machine's speed out of the comparisons. */
+const WARM_UP_MS = 100;
+const MEASURED_MS = 500;
 const FIRMWARE_BYTES = 256 * 1024;
 /** A CPU starts 16 bytes below the end of the firmware. */
 const RESET_VECTOR = FIRMWARE_BYTES - 16;
@@ -56,16 +58,16 @@ async function specOn(
   };
 }
 
-async function observe(testbed: Testbed, primary: BenchEngine, settings: Settings): Promise<CheckpointCost> {
+async function observe(testbed: Testbed, primary: BenchEngine): Promise<CheckpointCost> {
   const sample = async (): Promise<QemuUsage & { readonly checkpoints: number }> => {
     // Restarting the statistics also updates the counters.
     await primary.control.restartStatistics();
     const { checkpoints, qemu_pid } = await primary.status();
     return { checkpoints, ...(await qemuUsage(testbed.host('n1'), qemu_pid ?? 0)) };
   };
-  await sleep(settings.warm_up_ms);
+  await sleep(WARM_UP_MS);
   const before = await sample();
-  await sleep(settings.measured_ms);
+  await sleep(MEASURED_MS);
   const { state, pause_us } = await primary.status();
   const after = await sample();
   if (state !== 'protected') throw new Error(`the guest is ${state} instead of protected`);
@@ -79,11 +81,7 @@ async function observe(testbed: Testbed, primary: BenchEngine, settings: Setting
 }
 
 /** Starts both engines, measures the primary, and ends them. */
-export async function measureHalted(
-  testbed: Testbed,
-  guest: HaltedGuest,
-  settings: Settings,
-): Promise<CheckpointCost> {
+export async function measureHalted(testbed: Testbed, guest: HaltedGuest): Promise<CheckpointCost> {
   // An engine must not find the files of an earlier guest.
   const folder = await mkdtemp(join(testbed.run, 'halted-'));
   const firmware = Buffer.alloc(FIRMWARE_BYTES);
@@ -102,7 +100,7 @@ export async function measureHalted(
     await primary.promote('cold', 1);
     await start('n2');
     await primary.reached('protected');
-    return await observe(testbed, primary, settings);
+    return await observe(testbed, primary);
   } finally {
     await Promise.allSettled(engines.map((engine) => engine.kill()));
   }

@@ -1,6 +1,7 @@
 // npm run bench -- --machines: the cost of a checkpoint by chipset, number of vCPUs, accelerator and QEMU version.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { median } from 'simple-statistics';
 import type { Reporter } from '../../demo/reporter.js';
 import { PROJECT } from '../../lab/project.js';
 import { isWanted, type Arguments } from '../arguments.js';
@@ -32,17 +33,27 @@ interface Part extends Platform {
   readonly run: (context: Context) => Promise<void>;
 }
 
+const each = (costs: readonly CheckpointCost[], key: keyof CheckpointCost): number[] =>
+  costs.map((cost) => cost[key]);
+
 async function fillTable({ testbed, platform, settings, results, progress }: Context): Promise<void> {
   const { accel, system } = platform;
   const qemu = await qemuVersionOf(testbed, platform);
-  const costs: MachineCost[] = [];
-  for (const chipset of Object.keys(MACHINE_TYPES) as Chipset[]) {
-    for (const vcpus of VCPUS) {
-      progress(`(${chipset}, ${vcpus} vCPU)`);
-      const cost = await measureHalted(testbed, { accel, system, chipset, vcpus, dist: DIST }, settings);
-      costs.push({ qemu, accel, chipset, vcpus, ...cost });
-    }
+  const cells = (Object.keys(MACHINE_TYPES) as Chipset[]).flatMap((chipset) =>
+    VCPUS.map((vcpus) => ({ chipset, vcpus, rounds: [] as CheckpointCost[] })),
+  );
+  for (let round = 0; round < settings.rounds; round += 1) {
+    progress(`(round ${round + 1} of ${settings.rounds})`);
+    for (const { chipset, vcpus, rounds } of orderOf(cells, round))
+      rounds.push(await measureHalted(testbed, { accel, system, chipset, vcpus, dist: DIST }));
   }
+  const costs = cells.map(({ chipset, vcpus, rounds }): MachineCost => {
+    const label = `QEMU ${qemu}, ${accel.toUpperCase()}, ${chipset}, ${vcpus} vCPU: pause`;
+    results.record(label, 'µs', each(rounds, 'pause_us'));
+    const middle = (key: keyof CheckpointCost): number => median(each(rounds, key));
+    const cost = { pause_us: middle('pause_us'), cpu_us: middle('cpu_us'), sleeps: middle('sleeps') };
+    return { qemu, accel, chipset, vcpus, ...cost };
+  });
   results.machines.push(...costs);
   if (accel === 'kvm' && system === 'local')
     results.figure('kvm_vcpu_sleeps', sleepsPerVcpu(costs.filter(({ chipset }) => chipset === 'q35')));
@@ -63,11 +74,9 @@ async function compareWithRelease({
   for (let round = 0; round < settings.rounds; round += 1) {
     for (const { label, dist, costs } of orderOf([release, current], round)) {
       progress(`(round ${round + 1} of ${settings.rounds}: ${label})`);
-      costs.push(await measureHalted(testbed, { ...platform, chipset: 'q35', vcpus: 8, dist }, settings));
+      costs.push(await measureHalted(testbed, { ...platform, chipset: 'q35', vcpus: 8, dist }));
     }
   }
-  const each = (costs: readonly CheckpointCost[], key: keyof CheckpointCost): number[] =>
-    costs.map((cost) => cost[key]);
   for (const { label, costs } of [release, current]) {
     results.record(`${label}: reported pause`, 'µs', each(costs, 'pause_us'));
     results.record(`${label}: sleeps of QEMU's main thread`, 'per checkpoint', each(costs, 'sleeps'));
