@@ -9,13 +9,13 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use kemari_guest_clock::Vcpu;
-use kemari_selftest_guest::{CHANGE_MSRS, CHANGED_MSRS, MSR_LIST};
+use kemari_selftest_guest::{CHANGE_MSRS, CHANGED_MSRS, INIT, MSR_LIST};
 
 use super::results::{Blame, Check, Outcome, Results, Verdict};
 use super::test_guest::TestGuest;
 use super::wait;
 use crate::disk::OtherHolders;
-use crate::guest::{AfterSave, CapturedAt, Devices, Memory, Platform, Start};
+use crate::guest::{AfterSave, CapturedAt, Devices, Memory, Platform, RunControl, Start};
 use crate::limits::PAGE_BYTES;
 use crate::spec::Spec;
 use crate::sys::kvm;
@@ -165,7 +165,7 @@ impl Sample {
     }
 }
 
-/// Takes the checkpoint. The guest does no other work afterwards.
+/// Takes the checkpoint, and then resets the guest.
 pub(super) fn sample(mut test: TestGuest) -> Outcome<Sample> {
     let listed = kvm::msr_indexes().blame(CHECK)?.into_iter();
     let msrs: BTreeSet<u32> = listed.chain(UNLISTED_MSRS.into_iter().flatten()).collect();
@@ -181,14 +181,27 @@ pub(super) fn sample(mut test: TestGuest) -> Outcome<Sample> {
     let (state, answers) = save(&mut test, &parts)?;
     let mut ram = vec![0; test.guest.pages() * PAGE_BYTES];
     test.guest.ram.copy_out(0, &mut ram);
-    Ok(Sample {
+    let sample = Sample {
         ram,
         state,
         at: Instant::now(),
         parts,
         answers,
         changed_msrs: test.byte(CHANGED_MSRS),
-    })
+    };
+    check_reset(&mut test)?;
+    Ok(sample)
+}
+
+/// QEMU has just read the halted vCPUs. The preload library must not take the reset for a write-back of that state.
+fn check_reset(test: &mut TestGuest) -> Outcome {
+    let starts = test.status().handled[INIT];
+    test.guest.reset().blame(CHECK)?;
+    test.resume()?;
+    if wait::holds(|| test.status().handled[INIT] != starts) {
+        return Ok(());
+    }
+    Err(CHECK.failure("the guest did not start again after a reset"))
 }
 
 /// Returns the device state, and the answers to `parts` for one vCPU after the other. A failed request has an empty answer.
