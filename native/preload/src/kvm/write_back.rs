@@ -1,8 +1,8 @@
 //! Omits a write that would give a vCPU the state that it already has.
 //!
 //! After each save, QEMU writes back what it has read (`kvm_arch_put_registers`, target/i386/kvm/kvm.c). The library compares
-//! each of those writes with the corresponding read. Any write that reaches KVM, and any run of the vCPU, discards all reads.
-//! A reset or a load therefore takes full effect from its first difference on.
+//! each of those writes with the corresponding read. Any request that reaches KVM and is not marked as a read discards all reads.
+//! That includes each run of the vCPU. A reset or a load first writes the local APIC, so all its writes reach KVM.
 
 use std::cell::RefCell;
 use std::ffi::{c_int, c_void};
