@@ -96,10 +96,9 @@ impl Cluster {
     pub(super) fn crash(&mut self, node: usize) {
         if self.nodes[node].take().is_some() {
             self.world.trace(|| format!("n{node} is down"));
-            let copies = &self.world.copies;
-            let is_another_whole = (0..self.world.nodes)
-                .any(|other| other != node && copies[other].borrow().is_consistent);
-            (copies[node].borrow_mut()).crash(self.world.one_in(2), is_another_whole);
+            // A secondary's copy may be about to become the target of a resync.
+            let is_another_whole = self.owner.is_some_and(|owner| owner != node);
+            (self.world.copies[node].borrow_mut()).crash(self.world.one_in(2), is_another_whole);
         }
         self.forget(node);
     }
