@@ -87,9 +87,14 @@ fn overlay_of_a_guest_with_two_vcpus_and_many_devices_reaches_the_disk_only_at_t
         let (mut client, mut verifier) = (Client::connect(), WriteVerifier::open());
         wait_for_matches(&first, || client.count());
         wait_for_matches(&first, || verifier.write(2));
-        suspend_while_ahead(&first, &second, || {
-            verifier.write(2);
-            true
+        // A checkpoint can store the writes, and a later packet then puts the follower ahead again.
+        eventually("only the overlay has the last write", || {
+            first.signal(Signal::CONT);
+            suspend_while_ahead(&first, &second, || {
+                verifier.write(2);
+                true
+            });
+            (stored(&copy) < verifier.confirmed).then_some(())
         });
         first.kill();
         assert!(stored(&copy) < verifier.confirmed);
