@@ -292,7 +292,10 @@ impl<P: Ports> Primary<P> {
             staging.body(),
             may_start,
         );
-        let may_offer = guest.lifecycle.is_final_released() && self.is_ready_for_checkpoint();
+        // A connection that is still being opened would reach the target after the offer.
+        let may_offer = guest.lifecycle.is_final_released()
+            && self.is_ready_for_checkpoint()
+            && !self.peer.is_dialing();
         let peer = &mut self.peer;
         match demotion.decide(engine, output, peer, may_offer) {
             Action::Wait => {}
@@ -306,7 +309,7 @@ impl<P: Ports> Primary<P> {
                 return self.advance_demotion(engine);
             }
             Action::HandOver => {
-                debug_assert!(peer.link().is_some() || !peer.is_dialing());
+                debug_assert!(!peer.is_dialing());
                 let retained =
                     demotion.hand_over(engine, guest, output, peer, staging.device_state());
                 self.forwarding_until = retained.is_none().then(|| engine.now() + FORWARD_TIMEOUT);
