@@ -127,7 +127,8 @@ fn wrong_sources_never_reach_a_disk_and_turn_references_off() {
             .expect("an engine");
         (node.last_error().unwrap_or_default(), node.connections())
     };
-    let mut outcomes = (0..500).map(|_| corrupt_and_run(&mut scenario));
+    // A reference names a wrong page only rarely, because the scrub usually repairs it first.
+    let mut outcomes = (0..5000).map(|_| corrupt_and_run(&mut scenario));
     let reported = outcomes.find(|(error, _)| error.contains("has turned references off"));
     assert_eq!(
         reported.as_ref().map(|(_, connections)| *connections),
