@@ -36,6 +36,8 @@ export interface Settings {
   readonly density_guests: number;
   /** The sampling period for idle VMs. It must be a multiple of the supervisor's longest interval, 30 s. */
   readonly density_idle_ms: number;
+  /** Rounds of the comparison with the last release. Each has two such periods. */
+  readonly density_rounds: number;
   /** Rounds of each outage case with Corosync's default timers, about 30 s each. */
   readonly outage_default_rounds: number;
   /** Rounds of each outage case with one VM after tuning, about 20 s each. */
@@ -64,6 +66,7 @@ export const FULL: Settings = {
   xen_checkpoints: 5,
   density_guests: 10,
   density_idle_ms: 120_000,
+  density_rounds: 3,
   outage_default_rounds: 3,
   outage_rounds: 16,
   outage_ten_vms_rounds: 4,
@@ -89,6 +92,7 @@ export const QUICK: Settings = {
   xen_checkpoints: 3,
   density_guests: 10,
   density_idle_ms: 30_000,
+  density_rounds: 1,
   outage_default_rounds: 1,
   outage_rounds: 2,
   outage_ten_vms_rounds: 2,

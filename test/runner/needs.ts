@@ -148,7 +148,7 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
       if (args.includes('--xen'))
         return withGuests(HOST_VM.packages, ['build', 'host-vm-xen'], HOST_VM.memory_mib);
       // Ten small guests, each with two instances.
-      if (args.includes('--density')) return withGuests(CLUSTER, ['build'], 7000);
+      if (args.includes('--density')) return withGuests(CLUSTER, ['build', 'last-release'], 7000);
       if (args.includes('--outage')) {
         return args.includes('3.0')
           ? withGuests(bootstrap, ['build', 'guest-disk', 'debian-13'], 7000)

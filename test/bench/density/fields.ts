@@ -31,6 +31,8 @@ export const DENSITY_FIELD_NAMES = [
   'bystander_freezes',
   'resync_freezes',
   'resync_delay_ratio',
+  'idle_cpu_release_ratio',
+  'idle_memory_release_ratio',
 ] as const;
 
 export const DENSITY_FIELDS: readonly Field[] = [
@@ -75,5 +77,19 @@ export const DENSITY_FIELDS: readonly Field[] = [
     unit: '× without syncs',
     measure: 'density-resync',
     target: { most: 1.5 },
+  },
+  {
+    name: 'idle_cpu_release_ratio',
+    title: 'CPU time of an idle VM',
+    unit: '× release 0.7.0',
+    measure: 'density-release',
+    target: { most: 1 },
+  },
+  {
+    name: 'idle_memory_release_ratio',
+    title: 'memory of an idle VM without guest RAM',
+    unit: '× release 0.7.0',
+    measure: 'density-release',
+    target: { most: 1 },
   },
 ];

@@ -8,6 +8,7 @@ import type { Lab } from '../../lab/lab.js';
 import { Traffic } from '../../lab/traffic/traffic.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { ProtectedGuest } from '../../scenarios/protected-guest.js';
+import { installQueryCounter } from './queries.js';
 
 export const GUEST_MIB = 128;
 /** Corosync's default. All nodes and guests share a few CPUs, so a shorter timeout causes false failures. */
@@ -88,6 +89,23 @@ export class Fleet {
     for (const { address } of guests)
       traffics.push(await Traffic.start(this.lab, { address, interval_us: 100_000 }));
     return traffics;
+  }
+}
+
+/** Runs `work` on a new cluster. Keeps the logs if it fails. */
+export async function withFleet<Result>(
+  nodes: number,
+  work: (fleet: Fleet) => Promise<Result>,
+): Promise<Result> {
+  const fleet = await Fleet.up(nodes);
+  try {
+    await installQueryCounter(fleet.lab);
+    return await work(fleet);
+  } catch (error) {
+    await fleet.lab.down({ keepLogs: true });
+    throw new Error(`the logs are in ${fleet.lab.run}`, { cause: error });
+  } finally {
+    await fleet.lab.down();
   }
 }
 

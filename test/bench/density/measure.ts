@@ -2,26 +2,12 @@
 import type { ClusterBenchmark } from '../cluster/measure.js';
 import type { Results } from '../report/results.js';
 import type { Settings } from '../settings.js';
-import { Fleet } from './fleet.js';
+import { withFleet, type Fleet } from './fleet.js';
 import { measureIdleCost, startPlainGuest, vmCpuPercent, type IdleCost } from './idle.js';
 import { measureCibCost, padCib } from './large-cib.js';
 import { cutPower, type Recovery } from './power-cut.js';
-import { installQueryCounter } from './queries.js';
+import { compareWithRelease } from './release.js';
 import { resyncOnSlowLink } from './resync.js';
-
-/** Runs `work` on a new cluster. Keeps the logs if it fails. */
-async function withFleet<Result>(nodes: number, work: (fleet: Fleet) => Promise<Result>): Promise<Result> {
-  const fleet = await Fleet.up(nodes);
-  try {
-    await installQueryCounter(fleet.lab);
-    return await work(fleet);
-  } catch (error) {
-    await fleet.lab.down({ keepLogs: true });
-    throw new Error(`the logs are in ${fleet.lab.run}`, { cause: error });
-  } finally {
-    await fleet.lab.down();
-  }
-}
 
 function recordIdleCost(results: Results, label: string, cost: IdleCost): void {
   const { qemu, engine, supervisor, actions, cluster } = cost.cpu_percent;
@@ -145,4 +131,5 @@ export const DENSITY: readonly ClusterBenchmark[] = [
   },
   { name: 'density-resync', title: 'concurrent initial syncs on a slow link', run: measureResync },
   { name: 'density-cib', title: 'CPU time of a supervisor with a large CIB', run: measureLargeCib },
+  { name: 'density-release', title: 'an idle VM, relative to release 0.7.0', run: compareWithRelease },
 ];
