@@ -1,5 +1,6 @@
 // Bundles a TypeScript program from test/ and runs it in this process.
 // usage: bundled.mjs demo|bench|chaos|runner [ARGUMENT...]
+import { rename } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 
@@ -11,9 +12,11 @@ const entries = {
 };
 const [name] = process.argv.splice(2, 1);
 const outfile = fileURLToPath(new URL(`../../cache/${name}/${name}.mjs`, import.meta.url));
+// Another run may be reading the file.
+const unfinished = `${outfile}.${process.pid}`;
 await build({
   entryPoints: [fileURLToPath(new URL(`../../${entries[name]}`, import.meta.url))],
-  outfile,
+  outfile: unfinished,
   bundle: true,
   platform: 'node',
   target: 'node20',
@@ -21,4 +24,5 @@ await build({
   packages: 'external',
   logLevel: 'warning',
 });
+await rename(unfinished, outfile);
 await import(outfile);

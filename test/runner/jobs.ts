@@ -1,6 +1,6 @@
 // Decides which jobs of a long run may run side by side, and predicts the wall time.
 
-/** Either one stage that uses one core, or stages of one suite that need the whole machine. */
+/** Either one stage that leaves a core idle, or stages of one suite that need the whole machine. */
 export interface Job {
   readonly name: string;
   readonly is_one_core: boolean;

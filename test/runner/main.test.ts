@@ -247,7 +247,8 @@ test('--release continues after a failure, and --resume repeats only the failed 
   const HOOK = 'case $* in *--admin) echo "3  standby: FAILED: no reply"; exit 1 ;; esac';
   const { exitCode, stdout, calls } = await run(['run', 'test-long', '--release'], { HOOK });
   expect(exitCode).toBe(1);
-  expect(calls).toMatch(/lint -- --skip[^]*fuzz\.mjs run\n[^]*chaos --minutes 30 --differential\n[^]*nfs::d/);
+  expect(calls).toMatch(/lint -- --skip[^]*fuzz\.mjs run\n[^]*nfs::d/);
+  expect(calls.match(/chaos --minutes 30 /g)).toHaveLength(5);
   expect(calls.match(/crash\.test\.ts/g)).toHaveLength(1);
   expect(stdout).toMatch(/^chaos-admin +failed .*\nchaos-witness +passed [^]*^wall time .*: \d+ min$/m);
   expect(stdout).toContain('3  standby: FAILED: no reply');

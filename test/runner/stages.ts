@@ -18,7 +18,7 @@ export type Scope = 'engine' | 'all';
 
 export interface SuiteStage extends Stage {
   readonly scope: Scope;
-  /** The stage runs one host VM at a time, so it leaves a core to another such stage. */
+  /** The stage runs one host VM or one test cluster at a time, so it leaves a core to another such stage. */
   readonly is_one_core?: boolean;
   /** See `PACKAGE_WRITERS`. */
   readonly writes_packages?: boolean;
@@ -233,7 +233,14 @@ export function stagesOf(suite: Suite): SuiteStage[] {
   ];
   const wanted = suite.script;
   if (wanted !== undefined)
-    stages.push({ name: wanted.name, lane: 'exclusive', scope: 'all', run: (run) => script(run, wanted) });
+    stages.push({
+      name: wanted.name,
+      lane: 'exclusive',
+      scope: 'all',
+      // A chaos run has one test cluster. Vitest also runs two of those at once.
+      is_one_core: wanted.name === 'chaos',
+      run: (run) => script(run, wanted),
+    });
   return stages.map((stage) => ({ ...stage, name: `${suite.name}/${stage.name}` }));
 }
 

@@ -206,6 +206,11 @@ test('--release prepares the fuzzers and the chaos runs', () => {
   expect(packages).toEqual(expect.arrayContaining(['g++', 'corosync-qnetd']));
 });
 
+test('a chaos run leaves a core to another stage, and the fuzzers do not', () => {
+  const stages = longSuites(['fuzz', 'chaos-witness']).flatMap(stagesOf);
+  expect(stages.map(({ is_one_core }) => is_one_core)).toEqual([false, true]);
+});
+
 test.for(ONE_CORE_FILES)('%s runs one host VM at a time', (file) => {
   expect(read(file)).toMatch(/host-vm\/(?:run\.sh|cargo-test\.sh|program\.js)/);
   expect(read(file)).not.toMatch(/concurrent|Promise\.all/);
