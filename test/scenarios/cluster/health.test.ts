@@ -133,6 +133,7 @@ test('an unhealthy guest is restarted, and its replica is not promoted', async (
   const consoles = await everywhere('cat', `/var/log/kemari/${RESOURCE}.console`);
   expect(consoles.join('')).toContain('POWER BUTTON');
   await guest.lab.node('n1').run(['pcs', 'resource', 'cleanup', RESOURCE]);
+  await guest.lab.settled(60_000);
 });
 
 test('a host health warning causes a switchover without a failback', async () => {

@@ -119,6 +119,7 @@ test('the secondary replaces a dead storage daemon, and the primary fails over',
     ).toBe(`block-${block}`);
   await guest.protected();
   await pcs(guest, 'resource', 'cleanup', RESOURCE);
+  await guest.lab.settled(WAIT.timeout_ms);
 });
 
 test('a secondary whose swtpm dies is restarted, and can then take over', async () => {
