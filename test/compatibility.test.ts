@@ -219,7 +219,7 @@ test('the node attributes and the fencing constraint keep their names', () => {
     candidate: 'kemari-candidate-vm1',
     cause: 'kemari-cause-vm1',
     hazards: 'kemari-hazards-vm1',
-    media: 'kemari-media-vm1',
+    media: 'kemari.media.vm1',
     dead_guest: 'kemari-dead-vm1',
     disk_check: 'kemari-check-vm1',
     disk_claim: 'kemari-owns-vm1',
@@ -234,12 +234,12 @@ test('the node attributes and the fencing constraint keep their names', () => {
     old_primary: 'kemari-old-primary-vm1',
     network: 'kemari-network-vm1',
     outdated: 'kemari-outdated-vm1',
-    pending: 'kemari-pending-vm1',
+    pending: 'kemari.pending.vm1',
     protection: 'kemari-protection-vm1',
     replaced: 'kemari-replaced-vm1',
     settings: 'kemari-settings-vm1',
     silent_link: 'kemari-silent-vm1',
-    sync_points: 'kemari-points-vm1',
+    sync_points: 'kemari.points.vm1',
     thaw: 'kemari-thaw-vm1',
     tie_break: 'kemari.tie-break',
     witness: 'kemari-witness-vm1',
@@ -249,6 +249,18 @@ test('the node attributes and the fencing constraint keep their names', () => {
   expect(Object.fromEntries(keys.map((key) => [key, attributeName(key, 'vm1')]))).toEqual(names);
   expect(constraintId('vm1')).toBe('kemari-claim-vm1');
   expect([SYNC_ADDRESS_ATTRIBUTE, PORT_RESERVATION]).toEqual(['kemari-sync-address', 'kemari-sync-port']);
+});
+
+test('no further attribute of a VM can be the status attribute of another VM', () => {
+  const ambiguous = Object.values(NODE_ATTRIBUTES).flatMap(
+    ({ name }) => /^kemari-(.+)-RESOURCE$/.exec(name)?.[1] ?? [],
+  );
+  // Release 0.7.0 has these names. docs/reference/compatibility.md warns of them.
+  expect(ambiguous.sort()).toEqual([
+    ...['advice', 'ask', 'candidate', 'cause', 'check', 'clock', 'dead', 'endpoint', 'failure', 'forced'],
+    ...['generation', 'hazards', 'inconsistent', 'journal', 'network', 'old-primary', 'outdated', 'owns'],
+    ...['protection', 'reason', 'replaced', 'settings', 'silent', 'thaw', 'witness'],
+  ]);
 });
 
 test('every released npm script and executable exists', () => {

@@ -1,7 +1,10 @@
 // Every node attribute of a VM. The names and values are a stable interface: see docs/reference/compatibility.md.
 
 export interface NodeAttribute {
-  /** RESOURCE stands for the resource name. */
+  /**
+   * RESOURCE stands for the resource name. A new name has the form `kemari.WORD.RESOURCE`, because `kemari-WORD-vm1` is
+   * also the status of a VM `WORD-vm1`.
+   */
   readonly name: string;
   /** `dampened` reaches the CIB after a delay, which keeps the write out of a failover. `private` never does. */
   readonly write: 'immediate' | 'dampened' | 'private';
@@ -35,7 +38,7 @@ export const NODE_ATTRIBUTES = {
   /** The hazards of this host and of its secondary. See `state/hazard-attribute.ts`. */
   hazards: { name: 'kemari-hazards-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
   /** The CD-ROM drives, and the images that the node lacks. See `state/media-attribute.ts`. */
-  media: { name: 'kemari-media-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
+  media: { name: 'kemari.media.RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
   /** The time and the cause of the last engine or QEMU failure. A probe acknowledges it. */
   last_failure: { name: 'kemari-failure-RESOURCE', write: 'dampened', lifetime: 'node', is_restored: false },
   /** The last exit reason that was too long for Pacemaker. See `pacemaker/exit-reason.ts`. */
@@ -63,7 +66,7 @@ export const NODE_ATTRIBUTES = {
   /** A replaced disk that waits for the operator's choice. */
   replaced: { name: 'kemari-replaced-RESOURCE', write: 'private', lifetime: 'node', is_restored: true },
   /** The sync points of the node's disks, while it has neither the guest nor a replica. See `state/sync-points.ts`. */
-  sync_points: { name: 'kemari-points-RESOURCE', write: 'private', lifetime: 'node', is_restored: true },
+  sync_points: { name: 'kemari.points.RESOURCE', write: 'private', lifetime: 'node', is_restored: true },
   /** The state of each guest interface. */
   network: { name: 'kemari-network-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
   /** The seconds by which a secondary's clock is ahead of the primary's. Absent while the clocks agree. */
@@ -83,7 +86,7 @@ export const NODE_ATTRIBUTES = {
   /** The settings that the instance uses. Each pass of the settings reconciler repeats a missing value. */
   settings: { name: 'kemari-settings-RESOURCE', write: 'private', lifetime: 'node', is_restored: false },
   /** What the next cold boot on the node would change. See `state/pending-attribute.ts`. */
-  pending: { name: 'kemari-pending-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
+  pending: { name: 'kemari.pending.RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
   /** The busy ports, and the port and link in use. See `actions/sync-reports.ts`. */
   endpoint: { name: 'kemari-endpoint-RESOURCE', write: 'private', lifetime: 'node', is_restored: false },
   /** The primary's outdate request. */

@@ -95,8 +95,8 @@ test('an instance starts without its CD-ROM image, and reports it', async () => 
   const host = await Host.create({ status: { drives: [{ kind: 'cdrom', name: 'hdc', medium: null }] } });
   await host.writeDomain({ devices: CDROM });
   expect(await host.run('start')).toMatchObject({ code: 0 });
-  await eventually('the report', async () => (await host.attribute('kemari-media-vm1')) !== undefined);
-  expect(await host.attribute('kemari-media-vm1')).toContain('"missing":"/nowhere/a.iso"');
+  await eventually('the report', async () => (await host.attribute('kemari.media.vm1')) !== undefined);
+  expect(await host.attribute('kemari.media.vm1')).toContain('"missing":"/nowhere/a.iso"');
 });
 
 test('an instance does not start without the image that the guest boots from', async () => {

@@ -12,5 +12,5 @@ test('an ejected device and an edited domain XML are published for the other nod
   await eventually('the hazard', async () => (await hazards()).includes('device-ejected'));
   await host.setEngineScript({ status: { ...status, device_ejected: false } });
   await eventually('the end of the hazard', async () => !(await hazards()).includes('device-ejected'));
-  await eventually('the edit', async () => (await host.attribute('kemari-pending-vm1')) === '["domain XML"]');
+  await eventually('the edit', async () => (await host.attribute('kemari.pending.vm1')) === '["domain XML"]');
 });
