@@ -129,9 +129,13 @@ export async function corosyncMap(): Promise<string> {
   return await tool('corosync-cmapctl', [], limits.cib_bytes);
 }
 
-/** The devices that the local fencer would use for a node. @throws AgentError if the fencer does not answer */
+/**
+ * The devices that the local fencer would use for a node. The fencer first asks each device that has no host list.
+ * @throws AgentError if the fencer does not answer
+ */
 export async function fencersOf(node: string): Promise<readonly string[]> {
-  const output = await tool('stonith_admin', ['--list', node, '--output-as=xml'], limits.cib_bytes);
+  const args = ['--list', node, '--output-as=xml'];
+  const output = await tool('stonith_admin', args, limits.cib_bytes, limits.cluster_tool_max_ms);
   return descendants(parseCib(output, 'stonith_admin'), 'item').map(({ text }) => text);
 }
 
