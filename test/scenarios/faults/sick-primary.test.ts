@@ -71,7 +71,8 @@ test('a deleted image of an unprotected guest is reported, and the guest moves w
   await guest.state(primary, ['solo']);
   const verifier = await WriteVerifier.open(guest.lab, 'file', { pause_s: 0.05 });
   await shell(primary, `rm ${IMAGE}`);
-  const [hazard] = (await reported(guest, primary)).hazards;
+  // The check of the next boot can report the missing file first. The check of the disks then replaces that hazard.
+  const [hazard] = (await reported(guest, primary, 'image-lost')).hazards;
   expect(hazard).toMatchObject({
     cause: { code: 'image-lost' },
     reason: expect.stringContaining(IMAGE) as string,

@@ -20,11 +20,11 @@ export async function check({ lab, resource }: ProtectedGuest, node: string): Pr
   return { exit_code, state: protection.state, reason: protection.reason, hazards };
 }
 
-/** Waits for the 30 s in which `node` must report a hazard. */
-export function reported(guest: ProtectedGuest, node: string): Promise<Check> {
+/** Waits for the 30 s in which `node` must report a hazard, with the reason `code` if one is given. */
+export function reported(guest: ProtectedGuest, node: string, code?: string): Promise<Check> {
   const hasHazard = async () => {
     const found = await check(guest, node);
-    return found.hazards.length > 0 && found;
+    return found.hazards.some(({ cause }) => code === undefined || cause?.code === code) && found;
   };
   return waitFor('a hazard', hasHazard, { timeout_ms: 30_000, interval_ms: 1000 });
 }
