@@ -422,15 +422,15 @@ mod tests {
             [5; PAGE_BYTES]
         );
         assert_eq!(host.secondary().replica().writes.bytes(), 3 * 4096);
-        for (kind, last_digest) in [
-            (FrameKind::References, 1),
-            (FrameKind::DiskWrites, 1),
-            (FrameKind::Blocks, 1 + PAGE_BYTES),
+        // The first two frames end with a digest. The third ends with a block that a reference uses.
+        for kind in [
+            FrameKind::References,
+            FrameKind::DiskWrites,
+            FrameKind::Blocks,
         ] {
             let mut steps: Vec<_> = steps(seed).into_iter().map(<[u8]>::to_vec).collect();
             let at = (steps.iter().position(|step| step[0] == kind as u8)).expect("a frame");
-            let length = steps[at].len();
-            steps[at][length - last_digest] ^= 1;
+            *steps[at].last_mut().expect("a payload") ^= 1;
             // Without the commit frame, only the verification can close the link.
             steps.pop();
             assert!(
