@@ -11,10 +11,12 @@ import type { Outcome } from './outcome.js';
 import { WARM_UP_MS } from './work.js';
 
 const PAGE_BYTES = 4096;
-const EPOCHS_PER_ROUND = 7;
+const EPOCHS_PER_CLIENT = 7;
+/** The engine publishes its quantiles every 100 ms, so a shorter round can end without any. */
+const ROUND_MS = 500;
 const LIMITS = { max_epoch_bytes: 64 * 2 ** 20, max_epoch_age_ms: 10_000 };
 const REQUESTS = `exec 3<>/dev/udp/$0/${SERVICE_PORT}
-  for _ in {1..${EPOCHS_PER_ROUND}}; do echo "$1" >&3; [[ $(head -n 1 <&3) == 'touch '[0-9]* ]] || exit; done`;
+  for _ in {1..${EPOCHS_PER_CLIENT}}; do echo "$1" >&3; [[ $(head -n 1 <&3) == 'touch '[0-9]* ]] || exit; done`;
 
 export interface EpochContext {
   readonly testbed: Testbed;
@@ -31,13 +33,15 @@ async function measureEpochs(context: EpochContext, pool_mib: number, pages: num
   const { testbed, machine, pair, rounds, results, label } = context;
   const { control } = pair.primary;
   const { limits, tuning } = await specOf({ machine, host: 'n1', run: testbed.run });
-  const round = () =>
-    testbed.client.run(['bash', '-c', REQUESTS, pair.address, `touch ${pool_mib} ${pages}`]);
+  const requestFor = async (span_ms: number): Promise<void> => {
+    for (const end_ms = Date.now() + span_ms; Date.now() < end_ms;)
+      await testbed.client.run(['bash', '-c', REQUESTS, pair.address, `touch ${pool_mib} ${pages}`]);
+  };
   await control.setLimits({ ...limits, ...LIMITS });
   await control.configure({ compression: 'off' });
   try {
-    for (const end_ms = Date.now() + WARM_UP_MS; Date.now() < end_ms;) await round();
-    const found = await repeated(rounds, () => costDuring(testbed, pair, round));
+    await requestFor(WARM_UP_MS);
+    const found = await repeated(rounds, () => costDuring(testbed, pair, () => requestFor(ROUND_MS)));
     results.load(
       `${label}, ${pages} pages`,
       found.map(({ window }) => window),
