@@ -248,11 +248,11 @@ test('--release continues after a failure, and --resume repeats only the failed 
   const { exitCode, stdout, calls } = await run(['run', 'test-long', '--release'], { HOOK });
   expect(exitCode).toBe(1);
   expect(calls).toMatch(/lint -- --skip[^]*fuzz\.mjs run\n[^]*nfs::d/);
-  expect(calls.match(/chaos --minutes 30 /g)).toHaveLength(5);
+  expect(calls.match(/chaos --minutes 30 --seed 800 /g)).toHaveLength(6);
   expect(calls.match(/crash\.test\.ts/g)).toHaveLength(1);
   expect(stdout).toMatch(/^chaos-admin +failed .*\nchaos-witness +passed [^]*^wall time .*: \d+ min$/m);
   expect(stdout).toContain('3  standby: FAILED: no reply');
   const resumed = await run(['run', 'test-long', '--release', '--resume']);
-  expect(resumed.calls.match(/chaos .*/g)).toEqual(['chaos --minutes 30 --admin']);
+  expect(resumed.calls.match(/chaos .*/g)).toEqual(['chaos --minutes 30 --seed 800 --admin']);
   expect(resumed.calls).not.toContain('lint');
 });

@@ -2,6 +2,8 @@
 import { DEFAULT_SUITE, GATE, LONG_SUITES, type Suite } from './suites.js';
 
 const CHAOS_MINUTES = 30;
+/** A fixed seed repeats the faults of a failed run, so that its next run tests the fix. Change it for each release. */
+const CHAOS_SEED = 800;
 
 function chaos(name: string, ...options: string[]): Suite {
   return {
@@ -10,7 +12,7 @@ function chaos(name: string, ...options: string[]): Suite {
     packages: [],
     script: {
       name: 'chaos',
-      args: ['--minutes', String(CHAOS_MINUTES), ...options],
+      args: ['--minutes', String(CHAOS_MINUTES), '--seed', String(CHAOS_SEED), ...options],
       limit_s: CHAOS_MINUTES * 60,
     },
   };
@@ -26,6 +28,7 @@ export const SEARCH_SUITES: readonly Suite[] = [
     reads: ['test/parsers/'],
   },
   chaos('disk', '--disk', 'replicated'),
+  chaos('compare', '--compare'),
   chaos('admin', '--admin'),
   chaos('witness', '--witness'),
   chaos('journal', '--witness', '--disk', 'shared'),
