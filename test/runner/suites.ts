@@ -250,6 +250,7 @@ export const LONG_SUITES: readonly Suite[] = [
     images: ['guest-pc', 'guest-stress', 'last-release'],
     qemu: ['kvm_'],
     repeats: modules('kvm'),
+    reads: [`${scenarios('upgrade')}build-previous.sh`],
     kvm: {},
   },
   {

@@ -106,7 +106,7 @@ test.for<[string, string[]]>([
   ['test/fencing/decide.test.ts', ['default']],
   ['test/actions/stop.agent.test.ts', ['default', 'agent']],
   ['test/scenarios/upgrade/packages.test.ts', ['default', 'upgrade']],
-  ['test/scenarios/upgrade/build-previous.sh', ['default', 'upgrade']],
+  ['test/scenarios/upgrade/build-previous.sh', ['default', 'kvm', 'upgrade']],
   ['test/scenarios/upgrade/procedure.ts', ['default', 'ceph', 'upgrade']],
   ['test/scenarios/admin/shell.ts', ['default', 'admin', 'ceph', 'upgrade']],
   ['test/scenarios/faults/crash.test.ts', ['default', 'core', 'faults']],
