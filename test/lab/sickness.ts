@@ -61,5 +61,6 @@ export const DIRECTORIES = { state: '/var/lib/kemari', log: '/var/log/kemari', r
 export async function fillDirectory(host: Place, directory: string): Promise<Cure> {
   const fill = `! cat /dev/zero >>${directory}/.ballast`;
   await shell(host, `mountpoint -q ${directory}; ${fill}; sleep 0.1; ${fill}`);
-  return () => host.run(['rm', '-f', `${directory}/.ballast`]);
+  // The cure fails on a booting host that has not mounted the directory yet.
+  return () => shell(host, `mountpoint -q ${directory}; rm -f ${directory}/.ballast`);
 }
