@@ -1,5 +1,6 @@
 // Sends a fence action of the scheduler to the fencer, as Pacemaker's controller would.
 import { descendants, type Element } from '../common/xml.js';
+import { fencedNodes } from './fencing-history.js';
 import { fencingPropertyValues } from './fencing-properties.js';
 import { timeOf } from './fencing-settings.js';
 import { parseScore } from './resource-settings.js';
@@ -8,8 +9,18 @@ import type { GraphAction } from './transition-graph.js';
 
 const DEFAULT_ATTEMPTS = 10;
 
+/** The time in which a record of the history belongs to the present loss of a node, in Unix milliseconds. */
+export interface Loss {
+  readonly since_ms: number;
+  /** A later record comes from a clock that was ahead. */
+  readonly until_ms: number;
+}
+
+const isDuring = ({ since_ms, until_ms }: Loss, at_ms: number): boolean =>
+  at_ms >= since_ms && at_ms <= until_ms;
+
 /** Whether the controller would have given up after the failures in the fencing history. Pure. */
-export function areAttemptsUsedUp(cib: Element, history: Element, node: string, since_ms: number): boolean {
+export function areAttemptsUsedUp(cib: Element, history: Element, node: string, loss: Loss): boolean {
   const [configured] = descendants(cib, 'crm_config').flatMap((one) =>
     fencingPropertyValues(one, 'max-attempts'),
   );
@@ -17,9 +28,15 @@ export function areAttemptsUsedUp(cib: Element, history: Element, node: string, 
     ({ attributes }) =>
       attributes.get('target') === node &&
       attributes.get('status') === 'failed' &&
-      Date.parse(attributes.get('completed') ?? '') >= since_ms,
+      isDuring(loss, Date.parse(attributes.get('completed') ?? '')),
   );
   return failures.length >= (parseScore(configured) < 1 ? DEFAULT_ATTEMPTS : parseScore(configured));
+}
+
+/** Whether a record from the future would satisfy any tolerance, although the node has not been fenced since its loss. Pure. */
+export function misleadsFencer(history: Element, node: string, loss: Loss): boolean {
+  const last_ms = (until_ms?: number): number => fencedNodes(history, until_ms).get(node) ?? 0;
+  return last_ms() > loss.until_ms && !isDuring(loss, last_ms(loss.until_ms));
 }
 
 /**

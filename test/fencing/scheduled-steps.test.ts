@@ -7,7 +7,7 @@ import { parseXml } from '../../src/common/xml.js';
 import { scheduledDemotion, scheduledSteps } from '../../src/fencing/scheduled-steps.js';
 import { isPromotedAfter } from '../../src/pacemaker/constraints.js';
 import { pendingActions } from '../../src/pacemaker/pending-actions.js';
-import { areAttemptsUsedUp, fencingOptions } from '../../src/pacemaker/request-fencing.js';
+import { areAttemptsUsedUp, fencingOptions, misleadsFencer } from '../../src/pacemaker/request-fencing.js';
 import { nextTransition } from '../../src/pacemaker/simulate.js';
 import { testWithPacemaker as test } from '../fixtures/cib-file.js';
 import { cibOf, IP_FIRST, VM_FIRST, type Cluster } from '../fixtures/lost-primary-cib.js';
@@ -155,12 +155,35 @@ test('a promotion waits for a pending promote that it is ordered after', () => {
   ]);
 });
 
+const timeOf = (minute: string) => Date.parse(`2027-01-02 ${minute}Z`);
+
 test('the attempts to fence count from the loss of the node', () => {
   const failure = (minute: number) =>
     `<fence_event target="n1" status="failed" completed="2027-01-02 03:0${minute}:00Z"/>`;
   const history = parseXml(`<history>${[1, 2, 3].map(failure).join('')}</history>`);
-  const isOver = (properties: Cluster['properties'] = {}, since = '03:00') =>
-    areAttemptsUsedUp(parseXml(cibOf({ properties })), history, 'n1', Date.parse(`2027-01-02 ${since}Z`));
+  const isOver = (properties: Cluster['properties'] = {}, since = '03:00', until = '03:03') =>
+    areAttemptsUsedUp(parseXml(cibOf({ properties })), history, 'n1', {
+      since_ms: timeOf(since),
+      until_ms: timeOf(until),
+    });
   const three = { 'stonith-max-attempts': '3' };
   expect([isOver(), isOver(three), isOver(three, '03:02')]).toEqual([false, true, false]);
+  expect(isOver(three, '03:00', '03:02')).toBe(false);
+});
+
+test.for<[string, string[], boolean]>([
+  ['no record', [], false],
+  ['an earlier fencing', ['n1 02:00'], false],
+  ['a record from a clock that was an hour ahead', ['n1 02:00', 'n1 04:00'], true],
+  ['such a record of another node', ['n3 04:00'], false],
+  ['such a record and a fencing since the loss', ['n1 04:00', 'n1 03:01'], false],
+])('the tolerance of a fence request with %s', ([, records, isDropped]) => {
+  const events = records
+    .map((record) => record.split(' '))
+    .map(
+      ([node, time]) =>
+        `<fence_event target="${node}" status="success" action="reboot" completed="2027-01-02 ${time}:00Z"/>`,
+    );
+  const loss = { since_ms: timeOf('03:00'), until_ms: timeOf('03:02') };
+  expect(misleadsFencer(parseXml(`<history>${events.join('')}</history>`), 'n1', loss)).toBe(isDropped);
 });

@@ -19,7 +19,12 @@ import { isPromotedAfter } from '../../pacemaker/constraints.js';
 import { lastFencings } from '../../pacemaker/fencing-history.js';
 import { describeAction, pendingActions, type PendingAction } from '../../pacemaker/pending-actions.js';
 import { controllerState, IDLE } from '../../pacemaker/report-failure.js';
-import { areAttemptsUsedUp, fencingOptions, requestFencing } from '../../pacemaker/request-fencing.js';
+import {
+  areAttemptsUsedUp,
+  fencingOptions,
+  misleadsFencer,
+  requestFencing,
+} from '../../pacemaker/request-fencing.js';
 import { cibConfiguration, fencingHistory } from '../../pacemaker/tools.js';
 import { nextTransition } from '../../pacemaker/simulate.js';
 import type { GraphAction } from '../../pacemaker/transition-graph.js';
@@ -102,12 +107,14 @@ export class BusyFailover {
   ): Promise<void> {
     const [{ paths, store }, { node = '' }] = [this.#parts, action];
     const [history, lost_ms] = [await fencingHistory(), peer.silence_ms + limits.fencing_tolerance_ms];
-    if (isPending(history, node) || areAttemptsUsedUp(cib, history, node, wallClock() - lost_ms)) return;
+    const loss = { since_ms: wallClock() - lost_ms, until_ms: wallClock() + limits.fencing_tolerance_ms };
+    if (isPending(history, node) || areAttemptsUsedUp(cib, history, node, loss)) return;
     if (!store.isActive) return;
     this.#logOnce(`requesting the fencing of ${node}, because Pacemaker waits for ${waits_for}`);
     // All VMs of this node share the lock.
     const lock = `${dirname(paths.run_dir)}/.fencing-${encodeURIComponent(node)}`;
-    void requestFencing(lock, fencingOptions(action, timeout, lost_ms)).catch((error: unknown) => {
+    const tolerance_ms = misleadsFencer(history, node, loss) ? 0 : lost_ms;
+    void requestFencing(lock, fencingOptions(action, timeout, tolerance_ms)).catch((error: unknown) => {
       this.#logOnce(`failed to fence ${node}: ${messageOf(error)}`);
     });
   }
