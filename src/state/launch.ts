@@ -31,8 +31,6 @@ const launchRecord = v.strictObject({
   local_parameters: v.optional(v.array(v.string())),
   /** The contents of this node's replicated disks at start. */
   copies: v.optional(v.picklist(['none', 'blank', 'written']), 'none'),
-  /** Unused. Accepted because an older version may have started the VM. */
-  blank_disks: v.optional(v.boolean()),
   /** Paths and NBD addresses of the writable shared disks. */
   shared_disks: v.optional(v.array(v.string()), []),
   nvram: v.optional(storeAtStart),

@@ -183,12 +183,6 @@ export class Supervisor {
         break;
       case 'apply-parameters':
         return { rejection: (await this.#settings.applyParameters()) ?? null };
-      case 'unheeded':
-        this.#settings.noteReloadError(request.why);
-        break;
-      case 'reload':
-        await this.#settings.setTuning(request.tuning, request.log_level);
-        break;
       case 'ping':
     }
     return {};

@@ -65,21 +65,16 @@ test('a node without a sync address prevents a boot from older disks', async () 
   expect((await readSpec(host.paths)).peers.map(({ node }) => node)).toEqual(['n2']);
 });
 
-test.each([
-  ['peer', {}, { OCF_RESKEY_sync_port: '7950' }, /^n2 runs an older release/],
-  [
-    'engine',
-    { 'set-limits': { code: 'bad-request', message: 'request is not valid: unknown variant `set-limits`' } },
-    { OCF_RESKEY_hold_mib: '8' },
-    /^n1 runs an older release/,
-  ],
-])('a change is rejected if the %s has an older release', async (_, refuse, change, reason) => {
+test('a change is rejected if the engine has an older release', async () => {
+  const refuse = {
+    'set-limits': { code: 'bad-request', message: 'request is not valid: unknown variant `set-limits`' },
+  };
   const host = await Host.create({ status: inSync, refuse });
   await host.run('start');
   const before = await readSpec(host.paths);
-  expect(await host.run('reload-agent', change)).toMatchObject({
+  expect(await host.run('reload-agent', { OCF_RESKEY_hold_mib: '8' })).toMatchObject({
     code: 0,
-    reason: expect.stringMatching(reason) as string,
+    reason: expect.stringMatching(/^n1 runs an older release/) as string,
   });
   expect(await readSpec(host.paths)).toEqual(before);
 });

@@ -121,7 +121,7 @@ test.each<[cause: string, remedy: string, reason: string]>([
     'state file here and enable it',
     plan('0:-:none:secondary', { tpm: template.nvram }),
   ],
-  ['is unknown', 'the same XML and a Kemari release after 0.2.0', plan(undefined, { tpm: template.nvram })],
+  ['is unknown', 'the same XML', plan(undefined, { tpm: template.nvram })],
   ['may boot it independently', `start ${PEER}`, plan(`${GENERATION}:${PEER}:clean:stopped`)],
   ['is outdated since', `start ${PEER}`, plan(undefined, { durable: outdated })],
   ['may have newer state', `start ${PEER}, or use kemari force-boot`, plan(undefined)],

@@ -28,7 +28,7 @@ const REFUSALS: Record<StoreName, Record<'newer' | 'unknown', (peer: string, res
     newer: (peer, resource) =>
       `${peer} has a newer TPM state: boot ${resource} there, or disable it, copy the TPM state file here and enable it`,
     unknown: (peer, resource) =>
-      `the TPM state on ${peer} is unknown: start ${resource} there, with the same XML and a Kemari release after 0.2.0`,
+      `the TPM state on ${peer} is unknown: start ${resource} there, with the same XML`,
   },
 };
 

@@ -261,12 +261,7 @@ export class BootWatch {
     const { launch, paths } = this.#parts;
     const isReplicated =
       launch.copies !== 'none' || (await readSpec(paths)).machine.disks.some(({ marks }) => marks !== null);
-    if (isReplicated)
-      await session.acceptGenerations(range).catch((error: unknown) => {
-        // An engine of release 0.2.0 rejects the command, and accepts every generation.
-        if (!(error instanceof AgentError) || error.code === 'timeout' || error.code === 'not-running')
-          throw error;
-      });
+    if (isReplicated) await session.acceptGenerations(range);
     this.#accepted = range;
   }
 

@@ -53,7 +53,7 @@ export function rivalsOf(evidence: FirstStartEvidence): string[] {
   if (!isFirstStart(evidence)) return [];
   return [...peer_disks].flatMap(([peer, state]) => {
     const other = candidates.get(peer);
-    // Release 0.2.0 publishes no candidate. A stopped node also reports `unknown` if it has no domain XML or no disks.
+    // A running node whose candidate is unknown may have data. A stopped node also reports `unknown` if it has no domain XML or no disks.
     const isRival = other
       ? !covers(candidates.get(me) ?? [], other)
       : state?.sync === 'unknown' && state.role !== 'stopped';

@@ -1,7 +1,5 @@
 import { LineChannel } from '../../common/line-channel.js';
-import type { LogLevel } from '../../common/log-level.js';
 import type { Message } from '../../common/message.js';
-import type { Tuning } from '../../common/tuning.js';
 import type { ShutdownMode } from '../../engine/power-off.js';
 import { readAnswer, readStatus, type SupervisorStatus } from './read-status.js';
 
@@ -22,9 +20,7 @@ type Command =
       readonly shutdown_mode?: ShutdownMode;
     }
   | { readonly command: 'health'; readonly sick: string | null }
-  | { readonly command: 'host'; readonly trouble: string | null }
-  | { readonly command: 'unheeded'; readonly why: string }
-  | { readonly command: 'reload'; readonly tuning: Tuning; readonly log_level: LogLevel };
+  | { readonly command: 'host'; readonly trouble: string | null };
 
 /** @throws AgentError the supervisor's error, not-running if there is no supervisor, or timeout */
 export async function askSupervisor(socket: string, command: Command, timeoutMs: number): Promise<Message> {

@@ -1,7 +1,5 @@
 import * as v from 'valibot';
 import { limits } from '../../common/limits.js';
-import { logLevels } from '../../common/log-level.js';
-import { tuning } from '../../common/tuning.js';
 
 /** Version 1 of the requests that actions send on supervisor.sock. */
 const timeout = v.pipe(v.number(), v.integer(), v.minValue(1));
@@ -56,19 +54,6 @@ export const supervisorRequest = v.variant('command', [
   v.strictObject({ ...envelope, command: v.literal('want-replica') }),
   /** Applies the recorded parameters. Returns a `rejection` if a value is not in effect. */
   v.strictObject({ ...envelope, command: v.literal('apply-parameters') }),
-  /** From an agent of release 0.2.0 or earlier: reports why a parameter change could not be applied. */
-  v.strictObject({
-    ...envelope,
-    command: v.literal('unheeded'),
-    why: v.pipe(v.string(), v.maxLength(limits.health_message_characters)),
-  }),
-  /** From an agent of release 0.2.0 or earlier: applies settings to the running VM. */
-  v.strictObject({
-    ...envelope,
-    command: v.literal('reload'),
-    tuning,
-    log_level: v.picklist(logLevels),
-  }),
   /** `shutdown_ms`: the graceful shutdown timeout for a running or resumable guest. */
   v.strictObject({
     ...envelope,

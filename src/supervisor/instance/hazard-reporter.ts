@@ -87,8 +87,6 @@ export class HazardReporter {
     hazards.push(...this.#nextBootHazards());
     for (const found of [this.#mismatches.problem(node), this.#readErrors.problem(node)])
       if (found) hazards.push(found);
-    const { clock_hazard } = this.#parts.store.model;
-    if (clock_hazard) hazards.push(clock_hazard);
     if (problem !== undefined)
       hazards.push({ reason: `on ${node}, ${problem}`, cause: { code: 'directory-unwritable' } });
     return hazards.map((one) => ({ ...one, reason: attributeText(one.reason) }));

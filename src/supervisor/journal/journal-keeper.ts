@@ -74,7 +74,7 @@ export class JournalKeeper {
     try {
       await resume({ path: paths.journal, limit_bytes: this.#limit_bytes });
     } catch (error) {
-      // An engine of release 0.4.0 rejects the request. A journal may also take the last space for state.json.
+      // The engine refuses if it cannot create the journal. A journal may also take the last space for state.json.
       const isRefused = error instanceof EngineRefusal && error.engine_code !== 'engine-failed';
       if (!isRefused && error !== stateStore.failure) throw error;
       this.#failedAfter = engine.peer.connections;

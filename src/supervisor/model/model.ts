@@ -45,7 +45,6 @@ export interface Model {
   readonly is_score_dropped?: boolean;
   /** It persists after a switchover. Two unhealthy hosts would otherwise pass the guest back and forth. */
   readonly host_warning?: string | null;
-  readonly clock_hazard?: Problem | undefined;
   /** The findings of `boot/next-boot.ts`. */
   readonly next_boot?: Readonly<
     Partial<Record<'start' | 'records' | 'medium' | 'peers', Problem | undefined>>

@@ -16,7 +16,7 @@ export interface Link extends Pick<PortStatus, 'device' | 'reason' | 'unchanged_
   readonly settled: LinkState;
 }
 
-/** The peer's state of each interface. Undefined if it reports none, as release 0.3.0 does. */
+/** The peer's state of each interface. Undefined if it reports none. */
 export type PeerLinks = readonly LinkState[] | undefined;
 
 /** The value of the network attribute, such as `up,down`. */
@@ -47,7 +47,7 @@ function isLost({ state }: Link, peer: LinkState | undefined): boolean {
   return state === 'down' || rankOf(state) < rankOf(peer ?? state);
 }
 
-/** Why the guest is unreachable on this node, or why it should not move here. Release 0.4.0 matches a secondary's wording. */
+/** Why the guest is unreachable on this node, or why it should not move here. */
 export function networkProblem(
   links: readonly Link[],
   peer: PeerLinks,

@@ -14,7 +14,7 @@ import { cib, cibNodes } from '../../pacemaker/tools.js';
 import type { SettingsRecord } from '../../state/settings-record.js';
 import { readSyncRecord, writeSyncRecord } from '../../state/sync-record.js';
 import { peersToDial, peersToFence, type BootSettings } from './decide-peers.js';
-import { olderReleaseReason, type LiveEngine, type LiveEngineParts } from './live-engine.js';
+import type { LiveEngine, LiveEngineParts } from './live-engine.js';
 import type { Instances } from './peer-settings.js';
 import type { OwnAttributes } from '../cluster/own-attributes.js';
 
@@ -37,7 +37,6 @@ export async function applyTransport(
 ): Promise<Partial<SettingsRecord>> {
   const { engine, record } = context;
   const transport = transportOf(values);
-  if (transport.kind !== (await engine.spec()).transport.kind) requireCurrentPeers(context);
   const key = transport.kind === 'tls' ? await checkSyncKey(transport.key) : undefined;
   await engine.setLink({ transport }, key !== undefined && record.key !== undefined && key !== record.key);
   return { key };
@@ -58,11 +57,8 @@ export async function applyAddresses(
   const reserved =
     isChanged && values.sync_port === undefined ? await reservedPort(launch.resource) : undefined;
   const port = values.sync_port ?? reserved ?? record.port ?? before?.default_port ?? record.ends.listen.port;
-  // An older release stays on its Corosync link.
-  const link = olderPeer(context) === undefined ? undefined : (before?.corosync_link ?? undefined);
-  const known = await addressesOf(values, link);
+  const known = await addressesOf(values);
   const ends = syncEndpoints(known, port, launch.node);
-  if (!isDeepStrictEqual(ends.listen, record.ends.listen)) requireCurrentPeers(context);
   await applyEndpoints(context, ends);
   const after = { ...ends.listen, corosync_link: known.corosync_link ?? null, default_port: port };
   if (!isDeepStrictEqual(after, before)) {
@@ -83,7 +79,7 @@ export async function applyEndpoints(context: LinkContext, { listen, peers }: Sy
   const members = hasLeft ? await cibNodes().then(namesOfNodes, () => undefined) : undefined;
   const toFence = peersToFence({ me, known, configured, members, instances, engine: status });
   await engine.setLaunch({ peers: [...new Set([...known, ...toFence])] });
-  // An instance of an older release keeps the endpoint with which it started.
+  // A running instance with unknown settings may have rejected its new endpoint, so the engine keeps the last one.
   const current = peers.map((peer) => {
     const isFixed = instances.has(peer.node) && !instances.get(peer.node)?.settings;
     return (isFixed ? before.peers.find(({ node }) => node === peer.node) : undefined) ?? peer;
@@ -97,16 +93,6 @@ export async function applyEndpoints(context: LinkContext, { listen, peers }: Sy
     throw error;
   }
   await engine.setLaunch({ peers: toFence });
-}
-
-function olderPeer({ launch, instances }: LinkContext): string | undefined {
-  return [...instances].find(([node, { settings }]) => node !== launch.node && !settings)?.[0];
-}
-
-/** @throws AgentError refused: a running peer could not reconnect after the change */
-function requireCurrentPeers(context: LinkContext): void {
-  const node = olderPeer(context);
-  if (node !== undefined) throw new AgentError('refused', olderReleaseReason(node));
 }
 
 async function reservedPort(resource: string): Promise<number | undefined> {

@@ -14,16 +14,15 @@ const publishedSettings = v.object({
   values: v.record(v.string(), v.optional(v.string())),
   /** The cold-boot parameters that must be equal on both nodes of a guest. */
   shared: v.array(v.string()),
-  /** Absent for release 0.3.0. */
   domain: v.fallback(v.optional(domainState), undefined),
-  /** The field of this name in the engine's status. */
+  /** Always true. Without it, a peer of release 0.8.0 reports a false hazard about the Hyper-V clock. */
   vcpu_records: v.optional(v.boolean()),
 });
 export type PublishedSettings = v.InferOutput<typeof publishedSettings>;
 
 export interface Instance {
   readonly role: NodeState['role'];
-  /** Undefined for a supervisor of release 0.2.0 or earlier. */
+  /** Undefined if the instance has not published them yet, or the query has failed. */
   readonly settings: PublishedSettings | undefined;
 }
 

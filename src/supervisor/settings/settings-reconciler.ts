@@ -2,11 +2,8 @@ import { isDeepStrictEqual } from 'node:util';
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
-import type { LogLevel } from '../../common/log-level.js';
 import { SerialQueue } from '../../common/serial-queue.js';
-import type { Tuning } from '../../common/tuning.js';
 import { bootProblem } from '../../config/boot-problem.js';
-import type { EngineStatus } from '../../engine/messages.js';
 import { initialParameters, recordedParameters } from '../../pacemaker/workarounds/parameter-record.js';
 import {
   coldBootNames,
@@ -17,7 +14,6 @@ import {
   type ParameterTexts,
 } from '../../pacemaker/parameter-texts.js';
 import { readSettingsRecord, writeSettingsRecord, type SettingsRecord } from '../../state/settings-record.js';
-import { hypervClockHazard } from '../health/hyperv-clock.js';
 import type { ResourceState } from '../instance/resource-state.js';
 import { withholdsPeers } from '../model/protection-switch.js';
 import { applySettings } from './apply-settings.js';
@@ -46,8 +42,6 @@ export class SettingsReconciler {
   #configured: ParameterTexts | undefined;
   /** The result of the last successful query. */
   #instances: Instances | undefined;
-  /** Why the agent of an earlier release could not apply the last parameter change. */
-  #reloadError: string | undefined;
   #isRestartDue = false;
   /** The last pass has given the engine no peers. */
   #hasWithheldPeers = false;
@@ -63,7 +57,6 @@ export class SettingsReconciler {
 
   /** Why the first rejected parameter change is not in effect. */
   get unheeded(): string | undefined {
-    if (this.#reloadError !== undefined) return this.#reloadError;
     const { rejected = {}, values = {} } = this.#record ?? {};
     const name = Object.keys(rejected).find((one) => (values[one] ?? '') !== (this.#configured?.[one] ?? ''));
     return name === undefined ? undefined : `${rejected[name] ?? ''}: the previous values remain in effect`;
@@ -85,14 +78,8 @@ export class SettingsReconciler {
     if (hasChanged || this.#withholdsPeers !== this.#hasWithheldPeers) void this.reconcile();
   }
 
-  noteReloadError(why: string): void {
-    this.#reloadError = why;
-    this.#parts.log.error(why);
-  }
-
   /** @returns why a recorded parameter value is not in effect */
   async applyParameters(): Promise<string | undefined> {
-    this.#reloadError = undefined;
     await this.reconcile();
     return this.unheeded;
   }
@@ -113,16 +100,7 @@ export class SettingsReconciler {
     });
   }
 
-  /** Serves the `reload` request of an earlier release's agent. */
-  setTuning(tuning: Tuning, log_level: LogLevel): Promise<void> {
-    return this.#queue.run(async () => {
-      await this.#engine.setTuning(tuning);
-      await this.#engine.setLogLevel(log_level);
-      this.#reloadError = undefined;
-    });
-  }
-
-  /** Undefined until the first monitor of an instance that an earlier release started. */
+  /** Undefined if the run directory has no record of the parameters. */
   #readConfigured(): ParameterTexts | undefined {
     const { run_dir } = this.#parts.paths;
     const recorded = recordedParameters(run_dir);
@@ -158,10 +136,8 @@ export class SettingsReconciler {
       guest?.role === 'primary' &&
       guest.settings !== undefined &&
       (bootsDifferently(launch.resource, own, guest.settings) || lagsBehind(own, guest.settings));
-    const records = status?.vcpu_records && { vcpu_records: true };
-    const published = { listen: applied.ends.listen, values: applied.values, shared, domain, ...records };
-    await this.#publish(published, instances);
-    if (status) await this.#checkClock(status, known);
+    const published = { listen: applied.ends.listen, values: applied.values, shared, domain };
+    await this.#publish({ ...published, vcpu_records: true }, instances);
     await this.#save(await this.#checkPending(applied, configured));
     store.update({ has_pending_settings: domain === 'edited' || Boolean(this.#record?.pending.length) });
     // A reload must not wait for name lookups or for a witness.
@@ -171,15 +147,6 @@ export class SettingsReconciler {
       await this.#state.journal.configure(values.failover_journal_mib);
       await this.#witness.configure(values);
     });
-  }
-
-  async #checkClock({ accel, vcpu_records }: EngineStatus, instances: Instances): Promise<void> {
-    const { launch, store } = this.#parts;
-    const peers = [...instances].filter(([node, { settings }]) => node !== launch.node && settings);
-    const outdated = peers.filter(([, { settings }]) => !settings?.vcpu_records).map(([node]) => node);
-    if (!vcpu_records) outdated.unshift(launch.node);
-    const { machine } = await this.#engine.spec();
-    store.update({ clock_hazard: hypervClockHazard({ accel, machine, outdated }) });
   }
 
   async #firstRecord(): Promise<SettingsRecord> {

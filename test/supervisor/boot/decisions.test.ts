@@ -55,7 +55,7 @@ describe('the first start', () => {
   test.each<[string, string, Candidate[], string[]]>([
     ['other data', '0:-:unknown:secondary', [[X], [Y]], ['n2']],
     ['other data, but the guest has run', '1:n2:clean:secondary', [[X], [Y]], []],
-    ['data and release 0.2.0', '0:-:unknown:secondary', [[X]], ['n2']],
+    ['data and no candidate', '0:-:unknown:secondary', [[X]], ['n2']],
     ['no domain XML', '0:-:unknown:stopped', [[X]], []],
     ['an invalidated disk', '0:n1:none:secondary', [[X]], []],
   ])('the rivals, if the peer has %s', (_, state, all, rivals) => {

@@ -19,13 +19,6 @@ test.each<[protection: string | undefined, cause: string | undefined, target: st
   ['unready: reworded', 'moon-phase', undefined],
   ['unready: failed to write state.json', undefined, undefined],
   [undefined, 'network-missing', undefined],
-  // Release 0.4.0 publishes no reason code.
-  ['unready: the guest would be unreachable on k0: down', undefined, 'n2'],
-  [
-    'unready: the network of k0 has returned, and must stay up for a while before the guest moves here',
-    undefined,
-    'n2',
-  ],
 ])(
   'a secondary that refuses moves with "%s" and the code %s gives the target %s',
   async (protection, cause, target) => {

@@ -108,12 +108,6 @@ test('the reason names the interface and its fault', () => {
   );
 });
 
-test('a secondary uses the words that a primary of release 0.4.0 matches before a disk failover', () => {
-  const reason = (own: string) => networkProblem(links(own), ['up'], false)?.reason;
-  expect(reason('down')).toMatch(/^the guest would be unreachable/);
-  expect(reason('recovering')).toMatch(/must stay up for a while before the guest moves here$/);
-});
-
 test('the hold time outlasts STP and grows with repeated faults, until the link has been steady', () => {
   const history = new LinkHistory();
   const see = (state: 'up' | 'down', unchanged_ms: number) =>
