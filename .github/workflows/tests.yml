@@ -23,7 +23,7 @@ jobs:
       - id: plan
         name: Select the steps
         run: |
-          suites='["kvm", "kvm-log", "kvm-swap"]'
+          suites='["kvm", "kvm-swap"]'
           [ "$GITHUB_EVENT_NAME" = push ] || suites=$(bash test/runner/ci.sh suites)
           steps=$(jq -c '["test", "selftest", "bench"] + map("suite " + .)' <<<"$suites")
           [ "$GITHUB_EVENT_NAME" = push ] || steps=$(jq -c '. + ["advisories"]' <<<"$steps")
@@ -41,7 +41,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # The suite upgrade builds the earlier releases.
+          # The suite upgrade builds the last release.
           fetch-depth: 0
           persist-credentials: false
       - run: bash test/runner/container.sh bash test/runner/ci.sh ${{ matrix.step }}

@@ -1,4 +1,4 @@
-// The usual duration of each suite, as recorded in the repository.
+// The usual duration and the last pass of each suite, as recorded in the repository.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as v from 'valibot';
@@ -14,6 +14,8 @@ const durations = v.record(
     /** The time that the suite takes if its jobs run one after the other. */
     duration_s: v.number(),
     commit: v.string(),
+    /** The end of that run, in ISO 8601 format. */
+    time: v.pipe(v.string(), v.isoTimestamp()),
     /** The durations of its one-core stages. */
     stages_s: v.optional(v.record(v.string(), v.number())),
   }),
@@ -39,18 +41,31 @@ function measure({ stages }: Work, results: readonly StageResult[]): Durations[s
   return {
     duration_s: one_core.reduce((sum, { duration_s }) => sum + duration_s, others_s),
     commit: last.commit,
+    // A suite has passed only as recently as its oldest stage.
+    time: runs.map(({ time }) => time).reduce((a, b) => (a < b ? a : b)),
     ...(one_core.length > 0 && { stages_s }),
   };
 }
 
-/** Records the duration of each suite that has passed. Returns the names of these suites. */
-export function recordDurations(works: readonly Work[], results: readonly StageResult[]): string[] {
+/** Adds the passes of this checkout to `recorded`. The later pass of a suite counts. */
+export function withResults(
+  recorded: Durations,
+  works: readonly Work[],
+  results: readonly StageResult[],
+): Durations {
   const measured = works.flatMap((work) => {
     const entry = measure(work, results);
-    return entry === undefined ? [] : [[work.suite.name, entry] as const];
+    const is_latest = entry !== undefined && entry.time >= (recorded[work.suite.name]?.time ?? '');
+    return is_latest ? [[work.suite.name, entry] as const] : [];
   });
-  const all = { ...readDurations(), ...Object.fromEntries(measured) };
+  return { ...recorded, ...Object.fromEntries(measured) };
+}
+
+/** Records the duration of each suite that has passed. Returns the names of these suites. */
+export function recordDurations(works: readonly Work[], results: readonly StageResult[]): string[] {
+  const recorded = readDurations();
+  const all = withResults(recorded, works, results);
   const sorted = Object.fromEntries(Object.entries(all).sort(([a], [b]) => (a < b ? -1 : 1)));
   writeFileSync(join(PROJECT, DURATIONS_FILE), `${JSON.stringify(sorted, undefined, 2)}\n`);
-  return measured.map(([name]) => name);
+  return Object.keys(sorted).filter((name) => all[name] !== recorded[name]);
 }

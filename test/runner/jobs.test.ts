@@ -50,7 +50,7 @@ test('every job runs once, and only one-core jobs overlap', async () => {
 
 test('the wall time uses the durations of stages if they are recorded, and invents none', () => {
   const works = longSuites(['xen', 'ceph']).map((suite) => ({ suite, stages: stagesOf(suite) }));
-  const xen = { duration_s: 600, commit: '' };
+  const xen = { duration_s: 600, commit: '', time: '' };
   const stages_s = { 'xen/qemu': 360, 'xen/power-cut': 240 };
   expect(describeWallTime(works, {})).toBe('not measured');
   expect(describeWallTime(works, { xen })).toBe('10 min, plus 1 not measured');

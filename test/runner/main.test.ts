@@ -7,7 +7,8 @@ import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
 import { commitAll } from '../fixtures/git.js';
 import { PROJECT } from '../lab/project.js';
-import { GATE, LONG_SUITES } from './suites.js';
+import { ALL_SUITES, GATE } from './release.js';
+import { LONG_SUITES } from './suites.js';
 
 const assertionResults = [{ status: 'skipped', fullName: 'no reason' }];
 const report = {
@@ -17,6 +18,7 @@ const report = {
   testResults: [{ name: 'a', assertionResults }],
 };
 const tool = (script: string) => `#!/bin/sh\necho "$*" >>"$CALLS"\neval "$HOOK"\n${script}\n`;
+const XEN_PASS = { duration_s: 61, commit: 'abc1234', time: '2026-01-02T03:04:05.000Z' };
 const FILES = {
   '.gitignore': 'cache\n',
   'package.json': '{}',
@@ -35,7 +37,7 @@ const FILES = {
   'test/scenarios/witness/witness.test.ts': '',
   'test/host-vm/cargo-test.sh': tool('echo "test result: ok. 1 passed; 0 failed; 0 ignored"'),
   'bin/node': tool(''),
-  'test/runner/durations.json': '{"xen": {"duration_s": 61, "commit": "abc1234"}}',
+  'test/runner/durations.json': JSON.stringify({ xen: XEN_PASS }),
   'bin/npm': tool('echo "== eslint"; echo "lint passed"'),
   'bin/cargo': tool(`case $* in
     *--list) printf '%s: test\\n' failover::a new_failover::b power_off::c nfs::d rdma::host_vm::e ;;
@@ -131,7 +133,9 @@ test.for([
 test('the list describes every long suite, with its duration if it was measured', async () => {
   const list = (await runner('list')).stdout.replace(/ +/g, ' ');
   for (const { name, description } of LONG_SUITES)
-    expect(list).toContain(`\n${name} ${name === 'xen' ? '2 min' : 'not measured'} ${description}`);
+    expect(list).toContain(
+      `\n${name} ${name === 'xen' ? '2 min 2026-01-02 abc1234' : 'not measured'} ${description}`,
+    );
   expect(list).toContain(`All long suites: 2 min, plus ${LONG_SUITES.length - 1} not measured`);
 });
 
@@ -139,6 +143,7 @@ test('only the last passed run of a suite changes its recorded duration', async 
   const { root, run } = await checkout();
   const refused = await run(['record-durations']);
   expect([refused.exitCode, refused.stderr]).toEqual([2, expect.stringContaining('no suite has passed')]);
+  const time = '2026-02-03T04:05:06.000Z';
   const runs = [
     { stage: 'engine/qemu', duration_s: 100, passed: 1, failed: 0 },
     { stage: 'engine/qemu', duration_s: 200, passed: 1, failed: 0 },
@@ -149,29 +154,30 @@ test('only the last passed run of a suite changes its recorded duration', async 
     { stage: 'nfs/qemu', duration_s: 70, passed: 1, failed: 0 },
     { stage: 'nfs/stale-lock', duration_s: 8, passed: 1, failed: 0 },
     { suite: 'ceph', duration_s: 900, passed: 1, failed: 0 },
-  ].map((one) => JSON.stringify({ ...one, digest: '', commit: 'def5678', time: new Date(), skips: [] }));
+  ].map((one) => JSON.stringify({ ...one, digest: '', commit: 'def5678', time, skips: [] }));
   await writeFile(join(root, 'cache/long-results.jsonl'), runs.join('\n'));
   expect(await run(['record-durations'])).toMatchObject({ exitCode: 0 });
   expect(JSON.parse(await readFile(join(root, 'test/runner/durations.json'), 'utf8'))).toEqual({
-    engine: { duration_s: 200, commit: 'def5678' },
-    nfs: { duration_s: 78, commit: 'def5678', stages_s: { 'nfs/qemu': 70, 'nfs/stale-lock': 8 } },
-    xen: { duration_s: 61, commit: 'abc1234' },
+    engine: { duration_s: 200, commit: 'def5678', time },
+    nfs: { duration_s: 78, commit: 'def5678', time, stages_s: { 'nfs/qemu': 70, 'nfs/stale-lock': 8 } },
+    xen: XEN_PASS,
   });
 });
 
-test('the gate runs npm test, the core tests and its long suites, and stores their results', async () => {
+test('--release runs npm test, the core tests and its long suites, and stores their results', async () => {
   const { root, run } = await checkout();
   commitAll(root);
-  const { calls } = await run(['run', 'test-long', '--gate']);
+  const { calls } = await run(['run', 'test-long', '--release']);
   expect(calls).toContain('lint -- --skip clippy-fuzz\n');
   expect(calls).toContain('--exact power_off::c\n');
   expect(calls).toContain(
     '.json test/scenarios/faults/crash.test.ts test/scenarios/upgrade/last-release.test.ts\n',
   );
   expect(calls).not.toContain('ceph');
-  const { stdout } = await run(['status', 'test-long', '--gate', '--status']);
-  expect(stdout.match(/^[a-z]+(?= {2})/gm)).toEqual(GATE);
-  expect(stdout).not.toContain('not run');
+  expect(calls.match(/chaos .*/g)).toEqual(['chaos --minutes 30 --seed 800 --admin']);
+  const { stdout } = await run(['status', 'test-long', '--release', '--status']);
+  expect(stdout.match(/^[a-z-]+(?= {2})/gm)?.sort()).toEqual(GATE.toSorted());
+  expect(stdout).toMatch(/^chaos-admin +passed /m);
 });
 
 test('an interrupted run keeps its results, and --resume runs only the rest', async () => {
@@ -241,18 +247,45 @@ test('an edit of the agent keeps the result of a Rust stage', async () => {
   expect(calls).not.toContain('--test qemu');
 });
 
-test('--release continues after a failure, and --resume repeats only the failed stages', async () => {
+test('--all continues after a failure, and --resume repeats only the failed stages', async () => {
   const { root, run } = await checkout();
   commitAll(root);
   const HOOK = 'case $* in *--admin) echo "3  standby: FAILED: no reply"; exit 1 ;; esac';
-  const { exitCode, stdout, calls } = await run(['run', 'test-long', '--release'], { HOOK });
+  const { exitCode, stdout, calls } = await run(['run', 'test-long', '--all'], { HOOK });
   expect(exitCode).toBe(1);
   expect(calls).toMatch(/lint -- --skip[^]*fuzz\.mjs run\n[^]*nfs::d/);
   expect(calls.match(/chaos --minutes 30 --seed 800 /g)).toHaveLength(6);
   expect(calls.match(/crash\.test\.ts/g)).toHaveLength(1);
   expect(stdout).toMatch(/^chaos-admin +failed .*\nchaos-witness +passed [^]*^wall time .*: \d+ min$/m);
   expect(stdout).toContain('3  standby: FAILED: no reply');
-  const resumed = await run(['run', 'test-long', '--release', '--resume']);
+  const resumed = await run(['run', 'test-long', '--all', '--resume']);
   expect(resumed.calls.match(/chaos .*/g)).toEqual(['chaos --minutes 30 --seed 800 --admin']);
   expect(resumed.calls).not.toContain('lint');
+});
+
+test('--oldest runs the suites with the oldest passes, and the next call takes the following ones', async () => {
+  const { root, run } = await checkout();
+  const pass = (day: string) => ({
+    duration_s: 600,
+    commit: 'abc1234',
+    time: `2026-01-${day}T00:00:00.000Z`,
+  });
+  const passes = {
+    ...Object.fromEntries(ALL_SUITES.map(({ name }) => [name, pass('09')])),
+    models: pass('01'),
+    engine: pass('02'),
+    ceph: pass('03'),
+  };
+  await writeFile(join(root, 'test/runner/durations.json'), JSON.stringify(passes));
+  // A suite without a file would take no time.
+  for (const prefix of LONG_SUITES.flatMap(({ vitest = [] }) => vitest.slice(0, 1))) {
+    const file = join(root, prefix.replace(/\/$/, '/a.test.ts'));
+    await mkdir(dirname(file), { recursive: true });
+    await writeFile(file, '');
+  }
+  commitAll(root);
+  const first = await run(['run', 'test-long', '--oldest', '20']);
+  expect(first.stdout).toMatch(/^models +passed .*\nengine +passed [^]*^2 of 2 suites passed/m);
+  expect(first.exitCode).toBe(0);
+  expect((await run(['status', 'test-long', '--oldest=10', '--status'])).stdout).toMatch(/^ceph +not run/m);
 });

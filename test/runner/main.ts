@@ -1,36 +1,47 @@
 // The test runner, called by run.sh.
 // usage: main.ts list | names | record-durations | status test-long [ARGUMENT...] | needs SCRIPT [ARGUMENT...] | run SCRIPT [ARGUMENT...]
 import { PROJECT } from '../lab/project.js';
-import { DURATIONS_FILE, readDurations, recordDurations } from './durations.js';
+import { DURATIONS_FILE, readDurations, recordDurations, withResults } from './durations.js';
 import { runLong } from './long-run.js';
 import { scriptNeeds, suiteNeeds } from './needs.js';
 import { describeWallTime, type Work } from './plan.js';
-import { RELEASE_SUITES } from './release.js';
+import { ALL_SUITES, GATE } from './release.js';
 import { readResults } from './results.js';
+import { oldestWithin, parseMinutes } from './rotation.js';
 import { elapsedSeconds, runStages, type Result } from './schedule.js';
 import { SUITES, UsageError, longSuites, selectSuites } from './select.js';
 import { fastStages, stagesOf } from './stages.js';
 import { hasPassed, statusLines, statusOf, type SuiteStatus } from './status.js';
-import { DEFAULT_SUITE, GATE, LONG_SUITES, type Suite } from './suites.js';
+import { DEFAULT_SUITE, LONG_SUITES, type Suite } from './suites.js';
 import { failUnexpectedSkips, summary } from './tally.js';
 import { readTree, type Tree } from './tree.js';
 
-const USAGE = `usage: npm run test:long [-- [--resume | --status] [--gate | --release] [SUITE...] | --list | --record-durations]
+const USAGE = `usage: npm run test:long [-- [--resume | --status] [--all | --oldest MINUTES | [--release] [SUITE...]] | --list | --record-durations]
 Without a selection, all long suites are selected: all suites except default, core, fuzz and chaos-*.
 
---gate              Select the suites ${GATE.join(', ')}
---release           Select all suites except core, which only repeats their tests
+--release           Select the release gate: ${GATE.join(', ')}
+--all               Select all suites except core, which only repeats their tests
+--oldest MINUTES    Select the suites whose last pass is the oldest, as many as fit into that time
 --resume            Run only the stages that have not passed on this tree
 --status            Show the results of the selected suites on this tree, and run nothing
---record-durations  Write the duration of each suite's last passed run to ${DURATIONS_FILE}
+--record-durations  Write the duration, the commit and the time of each suite's last pass to ${DURATIONS_FILE}
 `;
 
 const [command, script = '', ...args] = process.argv.slice(2);
 const is_long = script === 'test-long';
 const is_resumed = is_long && args.includes('--resume');
-const namedSuites = (): Suite[] =>
-  selectSuites(args.filter((word) => word !== '--resume' && word !== '--status'));
 const wholeSuite = (suite: Suite): Work => ({ suite, stages: stagesOf(suite) });
+
+function select(): Work[] {
+  const words = args.filter((word) => word !== '--resume' && word !== '--status');
+  if (!words.some((word) => word.startsWith('--oldest'))) return selectSuites(words).map(wholeSuite);
+  const works = ALL_SUITES.map(wholeSuite);
+  return oldestWithin(parseMinutes(words), works, withResults(readDurations(), works, readResults()));
+}
+
+/** Each pass changes what `--oldest` selects, so a run keeps its first selection. */
+let selection: Work[] | undefined;
+const namedWork = (): Work[] => (selection ??= select());
 
 /** The tree before the build. `needs` prints it, and run.sh passes it to `run`. */
 function builtTree(): Tree | null {
@@ -46,7 +57,7 @@ function requireCheckout(tree: Tree | null): Tree {
 
 function statusesOn(tree: Tree): SuiteStatus[] {
   const results = readResults();
-  return namedSuites().map((suite) => statusOf(wholeSuite(suite), tree, results));
+  return namedWork().map((work) => statusOf(work, tree, results));
 }
 
 function selectedWork(tree: Tree | null): Work[] {
@@ -54,7 +65,7 @@ function selectedWork(tree: Tree | null): Work[] {
     return statusesOn(requireCheckout(tree))
       .filter((status) => !hasPassed(status))
       .map(({ suite, pending }) => ({ suite, stages: pending }));
-  if (is_long) return namedSuites().map(wholeSuite);
+  if (is_long) return namedWork();
   if (args.length > 0) throw new UsageError('npm test takes no arguments; use "npm run test:long -- SUITE"');
   return [wholeSuite(DEFAULT_SUITE)];
 }
@@ -63,19 +74,24 @@ function printList(): void {
   const recorded = readDurations();
   const wallTime = (suites: readonly Suite[]): string => describeWallTime(suites.map(wholeSuite), recorded);
   console.log(USAGE);
-  for (const suite of SUITES)
-    console.log(`${suite.name.padEnd(16)}  ${wallTime([suite]).padStart(12)}  ${suite.description}`);
+  for (const suite of SUITES) {
+    const pass = recorded[suite.name];
+    const last = pass === undefined ? '' : `${pass.time.slice(0, 10)} ${pass.commit}`;
+    console.log(
+      `${suite.name.padEnd(16)}  ${wallTime([suite]).padStart(12)}  ${last.padEnd(19)}  ${suite.description}`,
+    );
+  }
   console.log('\nThe expected wall time on two cores, without the setup:');
-  console.log(`The gate: ${wallTime(longSuites(GATE))}`);
+  console.log(`The release gate: ${wallTime(longSuites(GATE))}`);
   console.log(`All long suites: ${wallTime(LONG_SUITES)}`);
-  console.log(`The release: ${wallTime(RELEASE_SUITES)}`);
+  console.log(`Everything: ${wallTime(ALL_SUITES)}`);
 }
 
 function record(): void {
   const names = recordDurations(SUITES.map(wholeSuite), readResults());
   if (names.length === 0)
     throw new UsageError(
-      'no duration was recorded, because no suite has passed in this checkout; run "npm run test:long -- SUITE" first',
+      'no duration was recorded, because no suite has passed in this checkout since its recorded pass; run "npm run test:long -- SUITE" first',
     );
   console.log(`Recorded the durations of ${names.join(', ')} in ${DURATIONS_FILE}.`);
 }
@@ -98,7 +114,7 @@ async function runTests(): Promise<void> {
   const tree = builtTree();
   const counts = await (script === 'test-fast' ? runStages(fastStages()) : runSuites(tree));
   let ok = counts.every(({ failed }) => failed === 0);
-  if (is_resumed || (tree !== null && args.includes('--release'))) {
+  if (is_resumed || (tree !== null && args.some((word) => /^--(?:release|all|oldest)/.test(word)))) {
     console.log();
     // The tree is read again, because a change during the run outdates the results.
     ok = printStatus(requireCheckout(readTree(PROJECT))) && ok;

@@ -49,14 +49,25 @@ function timedJobsOf(work: Work, recorded: Durations): Job[] {
   return [jobOf(work, suite.name, is_one_core, entry.duration_s)];
 }
 
-/** The expected wall time on two cores, in minutes. A suite with a time limit counts with that limit until it is measured. */
-export function describeWallTime(works: readonly Work[], recorded: Durations): string {
+export interface WallTime {
+  /** The expected wall time on two cores. */
+  readonly minutes: number;
+  /** The number of suites that `minutes` leaves out, because their duration is unknown. */
+  readonly unmeasured: number;
+}
+
+/** A suite with a time limit counts with that limit until it is measured. */
+export function wallTimeOf(works: readonly Work[], recorded: Durations): WallTime {
   const jobs = works.flatMap((work) => timedJobsOf(work, recorded));
   const total_s = expectedSeconds(jobs, { cores: CORES_MAX, memory_mib: Infinity });
   const missing = works.filter(
     ({ suite }) => !(suite.name in recorded) && suite.script?.limit_s === undefined,
   );
-  if (missing.length === works.length) return 'not measured';
-  const total = `${Math.ceil(total_s / 60)} min`;
-  return missing.length === 0 ? total : `${total}, plus ${missing.length} not measured`;
+  return { minutes: Math.ceil(total_s / 60), unmeasured: missing.length };
+}
+
+export function describeWallTime(works: readonly Work[], recorded: Durations): string {
+  const { minutes, unmeasured } = wallTimeOf(works, recorded);
+  if (unmeasured === works.length) return 'not measured';
+  return unmeasured === 0 ? `${minutes} min` : `${minutes} min, plus ${unmeasured} not measured`;
 }

@@ -1,5 +1,5 @@
-// The suites of `npm run test:long -- --release`.
-import { DEFAULT_SUITE, GATE, LONG_SUITES, type Suite } from './suites.js';
+// The suites of `npm run test:long -- --release` and `--all`.
+import { DEFAULT_SUITE, LONG_SUITES, type Suite } from './suites.js';
 
 const CHAOS_MINUTES = 30;
 /** A fixed seed repeats the faults of a failed run, so that its next run tests the fix. Change it for each release. */
@@ -35,10 +35,16 @@ export const SEARCH_SUITES: readonly Suite[] = [
   chaos('tuning', '--differential'),
 ];
 
-/** The gate comes first, because it finds most faults. The long suites run every test of its suite `core`. */
-export const RELEASE_SUITES: readonly Suite[] = [
-  DEFAULT_SUITE,
-  ...LONG_SUITES.filter(({ name }) => GATE.includes(name)),
-  ...LONG_SUITES.filter(({ name }) => !GATE.includes(name)),
-  ...SEARCH_SUITES,
+/** The release gate. docs/internals/contributing.md gives the guarantee that each suite checks. */
+export const GATE: readonly string[] = [
+  ...['default', 'core', 'witness', 'tutorial'],
+  ...['models', 'agent'],
+  ...['engine-disks', 'storage', 'power'],
+  ...['kvm', 'chaos-admin'],
 ];
+
+/** A release must be verifiable in one sitting, on two cores. */
+export const GATE_MINUTES_MAX = 150;
+
+/** Every test, once. The long suites run every test of the suite `core`. */
+export const ALL_SUITES: readonly Suite[] = [DEFAULT_SUITE, ...LONG_SUITES, ...SEARCH_SUITES];

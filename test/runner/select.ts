@@ -1,7 +1,7 @@
 // Selects suites from the command line, and assigns tests to suites.
 import { hasKvm, type HostKernel } from '../host-vm/host-vm.js';
-import { RELEASE_SUITES, SEARCH_SUITES } from './release.js';
-import { CORE_SUITE, DEFAULT_SUITE, GATE, LONG_SUITES, type Suite } from './suites.js';
+import { ALL_SUITES, GATE, SEARCH_SUITES } from './release.js';
+import { CORE_SUITE, DEFAULT_SUITE, LONG_SUITES, type Suite } from './suites.js';
 
 export const SUITES = [DEFAULT_SUITE, CORE_SUITE, ...LONG_SUITES, ...SEARCH_SUITES];
 
@@ -18,12 +18,12 @@ export function longSuites(names: readonly string[]): Suite[] {
   return SUITES.filter(({ name }) => names.includes(name));
 }
 
-/** The suites that names, `--gate` and `--release` select. `--release` includes the tests of every other suite. */
+/** The suites that names, `--release` and `--all` select. `--all` includes the tests of every other suite. */
 export function selectSuites(words: readonly string[]): Suite[] {
   const named = longSuites(
-    words.filter((word) => word !== '--release').flatMap((word) => (word === '--gate' ? GATE : word)),
+    words.filter((word) => word !== '--all').flatMap((word) => (word === '--release' ? GATE : word)),
   );
-  return words.includes('--release') ? [...RELEASE_SUITES] : named;
+  return words.includes('--all') ? [...ALL_SUITES] : named;
 }
 
 /** The suite with the longest prefix of `test`. */
@@ -35,8 +35,7 @@ export function suiteOf(kind: 'qemu' | 'vitest', test: string): Suite | undefine
 
 /** Whether `suite` owns or repeats the test. */
 export function runsTest(suite: Suite, kind: 'qemu' | 'vitest', test: string): boolean {
-  const matches = (prefixes: readonly string[] = []) => prefixes.some((prefix) => test.startsWith(prefix));
-  return suiteOf(kind, test) === suite || (matches(suite.repeats) && !matches(suite.omits));
+  return suiteOf(kind, test) === suite || (suite.repeats ?? []).some((prefix) => test.startsWith(prefix));
 }
 
 /** The kernel of the host VM in which the suite's QEMU tests run, or undefined if they run on this machine. */

@@ -120,8 +120,7 @@ async function testBinary(
   // The variable makes each guest require KVM; see native/tests/qemu/common/kvm.rs.
   const here = ['env', 'KEMARI_TEST_KVM=1', 'cargo', ...CARGO_TEST, ...target, '--'];
   const command = kernel === undefined ? here : cargoTestInHostVm(kernel, target, slowdown);
-  const tracker = `KEMARI_TEST_TRACKER=${suite.kvm.tracker ?? 'auto'}`;
-  const { ok, output } = await run(['env', tracker, ...command, ...args], 'native');
+  const { ok, output } = await run([...command, ...args], 'native');
   return countCargo(output, ok);
 }
 

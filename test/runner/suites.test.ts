@@ -6,10 +6,12 @@ import { PROJECT } from '../lab/project.js';
 import { readDurations } from './durations.js';
 import { suiteNeeds } from './needs.js';
 import { ONE_CORE_FILES } from './one-core.js';
+import { wallTimeOf } from './plan.js';
 import { PROJECTS, filesOf } from './projects.js';
+import { GATE, GATE_MINUTES_MAX } from './release.js';
 import { SUITES, hostVmKernel, longSuites, runsTest, selectSuites, suiteOf } from './select.js';
 import { stagesOf } from './stages.js';
-import { CORE_SUITE, DEFAULT_SUITE, GATE, LONG_SUITES } from './suites.js';
+import { CORE_SUITE, DEFAULT_SUITE, LONG_SUITES } from './suites.js';
 
 const read = (file: string) => readFileSync(join(PROJECT, file), 'utf8');
 const paths = readdirSync(join(PROJECT, 'native/tests/qemu'), { recursive: true, encoding: 'utf8' })
@@ -41,9 +43,7 @@ test.for(KINDS)('every %s test belongs to exactly one suite', (kind) => {
 test.for(KINDS)('every %s prefix matches a test', (kind) => {
   const prefixes = SUITES.flatMap((suite) => [
     ...(suite[kind] ?? []),
-    ...[...(suite.repeats ?? []), ...(suite.omits ?? [])].filter(
-      (prefix) => prefix.startsWith('test/') === (kind === 'vitest'),
-    ),
+    ...(suite.repeats ?? []).filter((prefix) => prefix.startsWith('test/') === (kind === 'vitest')),
   ]);
   expect(prefixes.filter((prefix) => !TESTS[kind].some(({ name }) => name.startsWith(prefix)))).toEqual([]);
 });
@@ -187,20 +187,49 @@ test('every test that boots Linux under KVM runs in a KVM suite', () => {
 test('a test that selects kvm-log itself runs once on each kernel', () => {
   const suitesOf = (name: string) =>
     SUITES.filter((suite) => suite.kvm && runsTest(suite, 'qemu', name)).map((suite) => suite.name);
-  expect(suitesOf('kvm::dirty_log::a')).toEqual(['kvm', 'kvm-log-6.1']);
-  expect(suitesOf('kvm::clocks::a')).toEqual(['kvm', 'kvm-log']);
-  expect(suitesOf('kvm_swap::a')).toEqual(['kvm-log-6.1', 'kvm-swap']);
+  expect(suitesOf('kvm::dirty_log::a')).toEqual(['kvm', 'linux-6.1']);
+  expect(suitesOf('kvm::clocks::a')).toEqual(['kvm']);
+  expect(suitesOf('kvm_swap::a')).toEqual(['kvm-swap', 'linux-6.1']);
 });
 
-test.for(KINDS)('--release leaves out only core, and runs each of its %s tests on this machine', (kind) => {
-  const release = selectSuites(['--release', '--gate']);
-  expect(SUITES.filter((suite) => !release.includes(suite))).toEqual([CORE_SUITE]);
-  const native = release.filter(({ kvm, xen }) => kvm === undefined && xen !== true);
+test.for(KINDS)('--all leaves out only core, and runs each of its %s tests on this machine', (kind) => {
+  const all = selectSuites(['--all', '--release']);
+  expect(SUITES.filter((suite) => !all.includes(suite))).toEqual([CORE_SUITE]);
+  const native = all.filter(({ kvm, xen }) => kvm === undefined && xen !== true);
   const core = TESTS[kind].map(({ name }) => name).filter((name) => runsTest(CORE_SUITE, kind, name));
   expect(core.filter((name) => !native.some((suite) => runsTest(suite, kind, name)))).toEqual([]);
 });
 
-test('--release prepares the fuzzers and the chaos runs', () => {
+test('the release gate fits into one sitting, by the recorded durations', () => {
+  const works = selectSuites(['--release']).map((suite) => ({ suite, stages: stagesOf(suite) }));
+  const { minutes, unmeasured } = wallTimeOf(works, readDurations());
+  expect(unmeasured).toBe(0);
+  expect(minutes).toBeLessThanOrEqual(GATE_MINUTES_MAX);
+});
+
+test.for(KINDS)('the release gate runs no %s test twice on this machine', (kind) => {
+  const native = selectSuites(['--release']).filter(({ kvm }) => kvm === undefined);
+  const names = TESTS[kind].map(({ name }) => name);
+  expect(names.filter((name) => native.filter((suite) => runsTest(suite, kind, name)).length > 1)).toEqual(
+    [],
+  );
+});
+
+test('the test guide gives existing suites for each folder of the product', () => {
+  const section = /^## Which suites a change needs\n[^]*?^## /m.exec(read('test/README.md'))?.[0] ?? '';
+  const rows = [...section.matchAll(/^\| (`.*) \| (.*) \|$/gm)];
+  const column = (index: number) => rows.flatMap((row) => row[index]?.match(/(?<=`)[\w./-]+(?=`)/g) ?? []);
+  const folders = ['src', 'native/src'].flatMap((parent) =>
+    readdirSync(join(PROJECT, parent), { withFileTypes: true })
+      .filter((entry) => entry.isDirectory())
+      .map(({ name }) => `${parent}/${name}`),
+  );
+  expect(column(1)).toEqual(expect.arrayContaining(folders));
+  expect(column(1).filter((path) => !existsSync(join(PROJECT, path)))).toEqual([]);
+  expect(SUITES.map(({ name }) => name)).toEqual(expect.arrayContaining(column(2)));
+});
+
+test('--all prepares the fuzzers and the chaos runs', () => {
   const { targets, packages } = suiteNeeds(longSuites(['fuzz', 'chaos-witness']));
   expect(targets).toEqual(['guest', 'fuzz', 'build', 'guest-disk']);
   expect(packages).toEqual(expect.arrayContaining(['g++', 'corosync-qnetd']));

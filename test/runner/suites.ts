@@ -19,8 +19,7 @@ export type Image =
   | 'host-vm-intel'
   | 'host-vm-systemd'
   | 'host-vm-xen'
-  | 'last-release'
-  | 'previous-release';
+  | 'last-release';
 
 /** A stage that runs as a whole; see stages.ts. */
 export type Check =
@@ -53,8 +52,6 @@ export interface Suite {
   readonly vitest?: readonly string[];
   /** Prefixes of QEMU tests and Vitest files that belong to other suites and also run in this one. */
   readonly repeats?: readonly string[];
-  /** Prefixes of tests that match `repeats`, but that the suite leaves out. */
-  readonly omits?: readonly string[];
   /** Makes the QEMU tests require KVM. They run in the host VM if this machine's KVM cannot boot Linux. */
   readonly kvm?: KvmOptions;
   /** Runs the QEMU tests in dom0 of the Xen host VM. */
@@ -74,8 +71,6 @@ export interface Suite {
 interface KvmOptions {
   /** Always use the host VM, with this kernel. */
   readonly kernel?: HostKernel;
-  /** Replaces `tracker=auto` for the guests. */
-  readonly tracker?: 'kvm-log';
   /** Other Rust tests that also run in this suite: Cargo's target selection and a name filter. */
   readonly binaries?: readonly { readonly target: readonly string[]; readonly filter?: string }[];
 }
@@ -117,7 +112,7 @@ export const DEFAULT_SUITE: Suite = {
   reads: [''],
 };
 
-/** A part of the gate. It repeats tests of slower suites, so a run of all long suites leaves it out. */
+/** A part of the gate. It selects tests of the suites that the gate leaves out, so `--all` does not need it. */
 export const CORE_SUITE: Suite = {
   name: 'core',
   description: 'Process crashes, the invariants that npm test leaves out, the packages and the upgrade',
@@ -127,25 +122,15 @@ export const CORE_SUITE: Suite = {
   vitest: [],
   repeats: [
     ...modules('fencing_confirmation', 'torn_transactions', 'power_off'),
-    ...[
-      'trackers::replica_ram_matches',
-      'resync::only_changed',
-      'disks::shared_disk_keeps',
-      'disks::unacknowledged_writes',
-    ],
+    ...['trackers::replica_ram_matches', 'resync::only_changed'],
     `${scenarios('faults')}crash.test.ts`,
     `${scenarios('busy')}deferred-stop.test.ts`,
     `${scenarios('busy')}steering.test.ts`,
     `${scenarios('packages')}system-packages.test.ts`,
-    `${scenarios('storage')}rollback-secondary.test.ts`,
     `${scenarios('upgrade')}last-release.test.ts`,
-    ...agentTests('actions', 'promote'),
   ],
   ships_manual: true,
 };
-
-/** `npm run test:long -- --gate` */
-export const GATE: readonly string[] = ['default', 'core', 'witness', 'tutorial'];
 
 /** `npm run test:long` */
 export const LONG_SUITES: readonly Suite[] = [
@@ -254,27 +239,6 @@ export const LONG_SUITES: readonly Suite[] = [
     kvm: {},
   },
   {
-    name: 'kvm-log',
-    description: 'The suite kvm with tracker=kvm-log',
-    packages: ['ovmf', 'stress-ng'],
-    images: ['guest-pc', 'guest-stress'],
-    qemu: [],
-    repeats: ['kvm_', ...modules('kvm')],
-    // The suites kvm and kvm-swap already cover these tests with kvm-log. The upgrade does not depend on the tracker.
-    omits: [...KVM_LOG_TESTS, ...modules('kvm_upgrade')],
-    kvm: { tracker: 'kvm-log' },
-  },
-  {
-    name: 'kvm-log-6.1',
-    description: "The tests of tracker=kvm-log and a KVM guest on Debian 12's own kernel, in the host VM",
-    packages: [],
-    images: ['guest-pc'],
-    qemu: [],
-    // The suite kvm-log runs the other KVM tests with this tracker.
-    repeats: [...KVM_LOG_TESTS, 'kvm_guest::one_vcpu'],
-    kvm: { kernel: 'debian-12', tracker: 'kvm-log' },
-  },
-  {
     name: 'kvm-swap',
     description: 'Guests and replicas on a host that swaps, in the host VM',
     packages: [],
@@ -299,10 +263,11 @@ export const LONG_SUITES: readonly Suite[] = [
   },
   {
     name: 'linux-6.1',
-    description: "Dirty page tracking and a KVM guest on Debian 12's own kernel, in the host VM",
+    description: "Each dirty page tracker and a KVM guest on Debian 12's own kernel, in the host VM",
     packages: [],
+    images: ['guest-pc'],
     qemu: [],
-    repeats: ['kvm::no_page_that', 'kvm_guest::one_vcpu', 'trackers::ram_size'],
+    repeats: [...KVM_LOG_TESTS, 'kvm_guest::one_vcpu', 'trackers::ram_size'],
     kvm: {
       kernel: 'debian-12',
       binaries: [
@@ -414,13 +379,6 @@ export const LONG_SUITES: readonly Suite[] = [
     vitest: [scenarios('busy')],
   },
   {
-    name: 'busy-pacemaker-3',
-    description: 'The suite busy on Debian 13, with Pacemaker 3.0',
-    packages: [...CLUSTER, ...QUORUM_DEVICE, 'debootstrap'],
-    images: ['debian-13'],
-    vitest: [scenarios('busy-pacemaker-3')],
-  },
-  {
     name: 'faults',
     description: 'Process crashes, hangs and clock changes in a cluster',
     packages: [...CLUSTER, 'nbdkit', 'nftables'],
@@ -511,8 +469,8 @@ export const LONG_SUITES: readonly Suite[] = [
   },
   {
     name: 'debian-13',
-    description: 'Failover on Debian 13 hosts (Pacemaker 3, QEMU 10)',
-    packages: [...CLUSTER, 'debootstrap'],
+    description: 'Failover and the order of actions on Debian 13 hosts (Pacemaker 3, QEMU 10)',
+    packages: [...CLUSTER, ...QUORUM_DEVICE, 'debootstrap'],
     images: ['debian-13', 'guest-pc'],
     vitest: [scenarios('debian-13')],
   },
@@ -562,7 +520,7 @@ export const LONG_SUITES: readonly Suite[] = [
   },
   {
     name: 'first-run',
-    description: 'A new user with sudo: the demo on Debian 12, on Debian 13 and under Podman, and npm test',
+    description: 'A new user with sudo: the demo on Debian 12, on Debian 13 and under Podman',
     packages: ['debootstrap', 'git'],
     images: ['debian-minimal'],
     memory_mib: 3600,
@@ -581,7 +539,7 @@ export const LONG_SUITES: readonly Suite[] = [
     name: 'upgrade',
     description: 'Updates of QEMU, the firmware, the domain XML and Kemari under a running guest',
     packages: [...CLUSTER, ...QUORUM_DEVICE, 'debootstrap', 'swtpm'],
-    images: ['debian-13', 'previous-release'],
+    images: ['debian-13', 'last-release'],
     vitest: [scenarios('upgrade')],
   },
   {

@@ -83,7 +83,7 @@ const SOURCES = {
 const ALL = SUITES.map(({ name }) => name);
 const ENGINE_ONLY = [
   ...['engine', 'networks-host-vm', 'rdma', 'engine-disks', 'large-guests', 'models'],
-  ...['kvm', 'kvm-log', 'kvm-log-6.1', 'kvm-swap', 'linux-6.1'],
+  ...['kvm', 'kvm-swap', 'linux-6.1'],
 ];
 const WITH_AGENT = ALL.filter((name) => !ENGINE_ONLY.includes(name));
 
@@ -113,10 +113,7 @@ test.for<[string, string[]]>([
   ['native/tests/qemu/link.rs', ['default', 'engine']],
   ['native/tests/qemu/media/drives.rs', ['default', 'devices', 'xen']],
   ['native/tests/qemu/networks/ports.rs', ['default', 'networks', 'networks-host-vm']],
-  [
-    'native/tests/qemu/kvm/writer.s',
-    ['default', 'engine', 'kvm', 'kvm-log', 'kvm-log-6.1', 'linux-6.1', 'backports'],
-  ],
+  ['native/tests/qemu/kvm/writer.s', ['default', 'engine', 'kvm', 'linux-6.1', 'backports']],
   ['native/tests/disk_model/state.rs', ['default', 'models']],
   ['native/tests/capture_allocation.rs', ['default', 'linux-6.1']],
 ])('an edit of %s outdates exactly the suites that depend on it', ([name, outdated]) => {

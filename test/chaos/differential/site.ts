@@ -36,10 +36,9 @@ export class Site {
     topology: Topology,
     kind: 'tuned' | 'untuned',
     disk_mode: DiskMode = 'replicated',
-    debian?: string,
   ): Promise<Site> {
     const options = { ...TOPOLOGIES[topology], default_timers: true, fence_duration_s: FENCE_DURATION_S };
-    const site = new Site(topology, await ProtectedGuest.hosts({ ...options, debian }));
+    const site = new Site(topology, await ProtectedGuest.hosts(options));
     try {
       const source = DATABASES[disk_mode];
       for (const node of site.lab.nodes) await site.lab.node(node).run(['truncate', '-s', '16M', source]);

@@ -10,7 +10,6 @@ const SCRIPT = join(PROJECT, 'test/scenarios/first-run/machine.sh');
 const COMMAND_TIMEOUT_MS = 60 * 60_000;
 const LIMITS = { timeout: COMMAND_TIMEOUT_MS + 60_000 };
 const SURVIVED = /yes +one TCP connection survived/;
-const ALL_PASSED = /^[1-9]\d* passed, 0 failed/m;
 const NO_CAPABILITIES = 'sudo env "PATH=$PATH" setpriv --bounding-set -sys_admin,-sys_ptrace,-net_admin';
 
 interface Machine {
@@ -71,11 +70,10 @@ describe.for(['12', '13'])('Debian %s', (release) => {
     expect(await run('npm run demo')).toMatch(SURVIVED);
   });
 
-  // The suite `default` runs npm test on Debian 12.
   if (release === '13') {
-    test('sudo npm test passes with a Node.js in secure_path', LIMITS, async () => {
+    test('the demo runs under sudo with a Node.js in secure_path', LIMITS, async () => {
       await run('sudo ln -s ~/.nvm/bin/* /usr/local/bin && rm -r node_modules');
-      expect(await run('sudo npm test')).toMatch(ALL_PASSED);
+      expect(await run('sudo npm run demo')).toMatch(SURVIVED);
     });
   }
 

@@ -18,7 +18,7 @@ pub fn is_required() -> bool {
     is_in_host_vm() || std::env::var_os("KEMARI_TEST_KVM").is_some()
 }
 
-/// The value of `tracker` for guests under KVM. The suites `kvm-log*` set the variable.
+/// The value of `tracker` for guests under KVM. `KEMARI_TEST_TRACKER` replaces `auto`.
 pub fn tracker() -> Value {
     json!(std::env::var("KEMARI_TEST_TRACKER").unwrap_or_else(|_| "auto".to_owned()))
 }

@@ -1,3 +1,0 @@
-import { armedScenarios } from '../busy/armed.js';
-
-armedScenarios('trixie');

@@ -1,3 +1,0 @@
-import { unarmedScenarios } from '../busy/unarmed.js';
-
-unarmedScenarios('trixie');

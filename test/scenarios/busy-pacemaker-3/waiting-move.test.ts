@@ -1,3 +1,0 @@
-import { waitingMoveScenarios } from '../busy/waiting-move.js';
-
-waitingMoveScenarios('trixie');
