@@ -122,12 +122,12 @@ export const limits = {
   look_up_ms: 5_000,
   /** How often a supervisor rereads the sync addresses and the key. */
   settings_poll_ms: 30_000,
-  /** How often an instance looks for changes that wait for a cold boot. */
-  pending_check_ms: 15_000,
   /** The same interval on a primary that has no secondary. */
   settings_unprotected_poll_ms: 10_000,
   /** The same interval after a change, while the other nodes may still be applying it. */
   settings_changing_poll_ms: 2_000,
+  /** How often an instance looks for changes that wait for a cold boot. */
+  pending_check_ms: 15_000,
   /** The time for the stop and for the start of an instance that a monitor restarts. */
   restart_instance_ms: 90_000,
   /** How long a start retries reading the fencing configuration. */

@@ -85,7 +85,7 @@ export const NODE_ATTRIBUTES = {
   advice: { name: 'kemari-advice-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
   /** The settings that the instance uses. Each pass of the settings reconciler repeats a missing value. */
   settings: { name: 'kemari-settings-RESOURCE', write: 'private', lifetime: 'node', is_restored: false },
-  /** What the next cold boot on the node would change. See `state/pending-attribute.ts`. */
+  /** What the next cold boot on the node would change. See `state/pending-changes.ts`. */
   pending: { name: 'kemari.pending.RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
   /** The busy ports, and the port and link in use. See `actions/sync-reports.ts`. */
   endpoint: { name: 'kemari-endpoint-RESOURCE', write: 'private', lifetime: 'node', is_restored: false },

@@ -1,5 +1,5 @@
 // The CD-ROM images that the nodes of a VM lack. They are no hazard, because the guest boots and gets a replica without them.
-import { parseMediaReports } from '../state/media-attribute.js';
+import { mediaAttribute } from '../supervisor/boot/attributes.js';
 
 /** An entry of `protection.missing_media` in `kemari status --json`. */
 export interface MissingMedium {
@@ -15,7 +15,7 @@ export interface MissingMedium {
  * @param values the media attribute of each node that runs an instance
  */
 export function missingMedia(values: ReadonlyMap<string, string>, primary: string | null): MissingMedium[] {
-  const reports = parseMediaReports(values);
+  const reports = mediaAttribute.parse(values);
   const found = new Map<string, MissingMedium>();
   for (const [node, drives] of reports)
     for (const { name: drive, missing: path } of drives) {

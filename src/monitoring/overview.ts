@@ -10,7 +10,7 @@ import type { Hazard } from '../pacemaker/hazards.js';
 import { pendingActions, type PendingAction } from '../pacemaker/pending-actions.js';
 import { cibConfiguration, clusterStatus, fencingRecords, queryAttributes } from '../pacemaker/tools.js';
 import { parseHazards } from '../state/hazard-attribute.js';
-import { parsePending } from '../state/pending-attribute.js';
+import { pendingAttribute } from '../supervisor/boot/attributes.js';
 import { guestStateOf } from '../supervisor/model/status-attribute.js';
 import { parseCondition, type DatedCondition } from '../supervisor/model/condition.js';
 import { withBootAdvice } from './boot-advice.js';
@@ -92,7 +92,7 @@ export async function readOverview(
     const [instance, statuses, changes, conditions, hazards, media] = await Promise.all([
       readLocalInstance(resource, env),
       queryAttributes(attributeName('status', resource)),
-      queryAttributes(attributeName('pending', resource)),
+      pendingAttribute.query(resource),
       queryConditions(resource),
       queryAttributes(attributeName('hazards', resource)),
       queryAttributes(attributeName('media', resource)),
@@ -101,7 +101,7 @@ export async function readOverview(
       node,
       status,
       condition: conditions.get(node),
-      pending_changes: parsePending(changes.get(node)),
+      pending_changes: changes.get(node) ?? [],
     }));
     const evidence = evidenceOf(resource, await cluster, instance.report, published);
     const advised = await withNewestNode(evidence, await withBootAdvice(evidence, protectionOf(evidence)));

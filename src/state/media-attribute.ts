@@ -1,7 +1,7 @@
 // What an instance publishes about its CD-ROM drives, as a JSON array in a node attribute.
 import * as v from 'valibot';
 
-const driveReport = v.object({
+export const driveReport = v.object({
   /** The target name. */
   name: v.string(),
   /** The image in the drive of this node's QEMU. */
@@ -12,13 +12,3 @@ const driveReport = v.object({
   missing: v.optional(v.string()),
 });
 export type DriveReport = v.InferOutput<typeof driveReport>;
-
-/** The drives of each node that has published a valid value. */
-export function parseMediaReports(values: ReadonlyMap<string, string>): Map<string, readonly DriveReport[]> {
-  const reports = new Map<string, readonly DriveReport[]>();
-  for (const [node, text] of values) {
-    const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), v.array(driveReport)), text);
-    if (parsed.success) reports.set(node, parsed.output);
-  }
-  return reports;
-}

@@ -1,12 +1,12 @@
 import { bounded } from '../common/bounded.js';
 import { monotonic } from '../common/clock.js';
-import { messageOf, toAgentError } from '../common/error.js';
+import { messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { EngineEvent, EngineStatus } from '../engine/messages.js';
 import { deleteRecoveredEntries } from '../pacemaker/workarounds/degraded-entries.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
+import { cibConfiguration } from '../pacemaker/tools.js';
 import { readSpec } from '../state/launch.js';
-import { formatPending } from '../state/pending-attribute.js';
 import { pendingChanges } from '../state/pending-changes.js';
 import { MediaWatch } from './boot/media-watch.js';
 import { NextBoot } from './boot/next-boot.js';
@@ -24,6 +24,7 @@ import { thawAttributes } from './freeze/thaw-reminder.js';
 import { decideMonitor, RECOVERABLE_REASONS, type MonitorVerdict } from './health/decide-monitor.js';
 import { ConditionReporter } from './instance/condition-reporter.js';
 import { HazardReporter } from './instance/hazard-reporter.js';
+import type { InstanceParts } from './fencing/instance-parts.js';
 import { ResourceState } from './instance/resource-state.js';
 import { JournalRecovery } from './journal/journal-recovery.js';
 import { runLoop } from './loop.js';
@@ -57,15 +58,15 @@ export class Supervisor {
     const { launch, paths, store, attributes, log } = (this.#parts = parts);
     const state = (this.#state = new ResourceState(parts));
     const witness = (this.#witness = new WitnessCoordinator(parts, state));
-    const fencing = { ...parts, state, witness };
-    const coordinator = (this.#coordinator = new FencingCoordinator(fencing));
+    const instance: InstanceParts = { ...parts, state, witness };
+    const coordinator = (this.#coordinator = new FencingCoordinator(instance));
     this.#reporter = new ConditionReporter(parts, state);
     this.#hazards = new HazardReporter(parts, state.replica);
     this.#avoider = new PeerAvoider(parts, state);
     this.#settings = new SettingsReconciler(parts, state, witness);
-    this.#promoter = new Promoter(fencing);
-    this.#demoter = new Demoter(fencing, this.#settings);
-    this.#stopper = new Stopper(fencing);
+    this.#promoter = new Promoter(instance);
+    this.#demoter = new Demoter(instance, this.#settings);
+    this.#stopper = new Stopper(instance);
     this.sigterm = new SigtermWatch(parts, state, this.#stopper);
     const socket = async () => (await readSpec(paths)).machine.guest_agent?.socket;
     this.#fileSystems = new FileSystemFreeze({ socket, reminder: thawAttributes(parts), log });
@@ -80,7 +81,7 @@ export class Supervisor {
       witness.poke();
     });
     const recovery = new JournalRecovery(parts, state.bootWatch.gate.claimant);
-    const busyFailover = new BusyFailover(fencing, this.#promoter);
+    const busyFailover = new BusyFailover(instance, this.#promoter);
     const nextBoot = new NextBoot(parts, state.bootWatch.voting);
     const media = new MediaWatch(parts);
     runLoop(parts, {
@@ -90,14 +91,14 @@ export class Supervisor {
       },
       grant: () => coordinator.continueEarly(),
       fencing: () => coordinator.runSteps(),
-      hung: () => endHungReplica(fencing, coordinator),
+      hung: () => endHungReplica(instance, coordinator),
       blocked: () => this.#promoter.checkBlocked(),
       busy: () => busyFailover.step(),
       unpromoted: () => this.#demoter.demoteIfUnwanted(),
       postponed: () => this.#demoter.continuePostponement(),
-      boot: () => state.bootWatch.gate.check(() => whyNoColdStart(fencing)),
+      boot: () => state.bootWatch.gate.check(() => whyNoColdStart(instance)),
       announce: () => witness.announce(),
-      journal: () => mergeJournal(fencing),
+      journal: () => mergeJournal(instance),
       journal_recovery: () => recovery.step(state.local.session),
       report: () => state.cleanup.report(state.local),
       arming: () => witness.armer.step(),
@@ -108,10 +109,15 @@ export class Supervisor {
       verify: () => attributes.verifyNext(),
       probe_record: () => checkProbeRecord(parts),
       pending: async () => {
-        store.update({ pending: formatPending(await pendingChanges(paths)) });
+        const changes = await pendingChanges(paths);
+        store.update({ pending: changes.length === 0 ? null : JSON.stringify(changes) });
       },
       cib_file: () => watchCibFile(parts),
-      cib_settings: () => checkCibSettings(parts),
+      cib_settings: async () => {
+        const cib = await cibConfiguration();
+        this.#demoter.adoptPostponement(cib);
+        await checkCibSettings(parts, cib);
+      },
       degraded: () => deleteRecoveredEntries(launch.resource, RECOVERABLE_REASONS),
     });
   }
@@ -242,7 +248,7 @@ export class Supervisor {
     const engine = await session?.status().catch((error: unknown) => {
       statusError = messageOf(error);
       // A monitor can notice a hang before the refresh does, and Pacemaker's stop then follows at once.
-      store.update({ is_engine_hung: toAgentError(error, 'protocol').code === 'timeout' });
+      this.#state.noteStatusError(error);
       return undefined;
     });
     return describe(this.#parts, this.#state, {

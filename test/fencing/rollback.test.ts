@@ -38,7 +38,14 @@ function viewOf(me: string, sides: readonly Side[]) {
     'vm1',
   );
   const facts = { may_boot: kind === 'cold', is_inconsistent: false, kept_from: undefined };
-  const advice = advise({ ...base, ...facts, resource: 'vm1', candidates: new Map(), rollback });
+  const advice = advise({
+    ...base,
+    ...facts,
+    resource: 'vm1',
+    clone: 'vm1-clone',
+    candidates: new Map(),
+    rollback,
+  });
   return { may_boot: kind === 'cold', advice };
 }
 
@@ -120,13 +127,14 @@ test('both nodes name the same choice', () => {
 });
 
 test.each([
-  [true, /^n2 keeps its disks/, /kemari invalidate vm1/],
+  [true, /^n2 keeps its disks/, /ban web n2 .* kemari invalidate vm1 .* clear web n2$/],
   [false, /^n2 takes no replica/, /pcs resource disable vm1/],
 ])('a node explains why it refuses the generation of a primary', (has_copies, reason, next_step) => {
   const adviceFor = (primary: string) =>
     advise({
       ...{
         resource: 'vm1',
+        clone: 'web',
         me: 'n2',
         may_boot: false,
         is_inconsistent: false,

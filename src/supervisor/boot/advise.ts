@@ -20,6 +20,8 @@ export interface AdviceEvidence
     FirstStartEvidence,
     Pick<BootEvidence, 'replaced_disk' | 'replaced_peer' | 'rollback' | 'awaited_vm'> {
   readonly resource: string;
+  /** The ID of the resource's clone. */
+  readonly clone: string;
   readonly durable: DurableState;
   /** This node offers a cold boot. */
   readonly may_boot: boolean;
@@ -63,8 +65,7 @@ export function advise(evidence: AdviceEvidence): Advice | undefined {
   return adviseOnRollback(evidence) ?? adviseOnState(evidence);
 }
 
-function discardDisks({ resource, me }: AdviceEvidence): string {
-  const clone = `${resource}-clone`;
+function discardDisks({ resource, clone, me }: AdviceEvidence): string {
   return `save what you need from them; then, to discard them, run on ${me}: pcs resource ban ${clone} ${me} && crm_resource --wait && kemari invalidate ${resource} && pcs resource clear ${clone} ${me}`;
 }
 
@@ -144,6 +145,7 @@ function adviseChoice({ resource, me, peer_disks, candidates }: AdviceEvidence):
 
 function adviseOnState({
   resource,
+  clone,
   me,
   durable,
   peer_disks,
@@ -167,7 +169,7 @@ function adviseOnState({
   if (replaced)
     return {
       reason: `${replaced.disk} on ${replaced.node} was replaced or modified outside Kemari, and another node has the previous guest`,
-      next_step: `${start}to keep that guest, put the previous disk back and run: pcs resource restart ${resource}-clone; or run kemari force-boot ${resource} on the other node; or, to boot the new disk, run on ${replaced.node}: kemari force-boot ${resource}`,
+      next_step: `${start}to keep that guest, put the previous disk back and run: pcs resource restart ${clone}; or run kemari force-boot ${resource} on the other node; or, to boot the new disk, run on ${replaced.node}: kemari force-boot ${resource}`,
     };
   const absent = peers.flatMap(([peer, one]) => (one ? [] : [peer])).join(' and ');
   if (absent === '') return undefined;

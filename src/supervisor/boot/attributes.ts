@@ -1,9 +1,10 @@
-// The private node attributes for a first start, a forced boot and a rollback. Each holds JSON.
+// The private node attributes that concern the boot of a guest. Each holds JSON.
 import * as v from 'valibot';
 import { attributeName, type AttributeKey } from '../../common/node-attributes.js';
 import { candidate, type Candidate } from '../../config/candidate.js';
 import { deletePrivateAttribute, queryAttributes, setPrivateAttribute } from '../../pacemaker/tools.js';
 import { forcedBoot, type ForcedBoot } from '../../state/forced-boot.js';
+import { driveReport, type DriveReport } from '../../state/media-attribute.js';
 import { syncPoints, type SyncPoints } from '../../state/sync-points.js';
 
 const advice = v.object({ reason: v.string(), next_step: v.string() });
@@ -44,4 +45,7 @@ export class JsonAttribute<Value> {
 export const candidateAttribute = new JsonAttribute<Candidate>('candidate', candidate);
 export const forcedBootAttribute = new JsonAttribute<ForcedBoot>('forced_boot', forcedBoot);
 export const syncPointsAttribute = new JsonAttribute<SyncPoints>('sync_points', syncPoints);
+export const mediaAttribute = new JsonAttribute<readonly DriveReport[]>('media', v.array(driveReport));
+/** See `state/pending-changes.ts`. */
+export const pendingAttribute = new JsonAttribute<readonly string[]>('pending', v.array(v.string()));
 export const adviceAttribute = new JsonAttribute<Advice>('advice', advice);

@@ -187,7 +187,9 @@ export class BootWatch {
         kept_from: rejoin.kept_from,
         has_copies: launch.copies !== 'none',
       };
-      const evidence = { ...this.#firstStart(durable), ...facts, resource: launch.resource, durable };
+      const { resource } = launch;
+      const { clone = `${resource}-clone` } = this.#parts.store.model;
+      const evidence = { ...this.#firstStart(durable), ...facts, resource, clone, durable };
       const isEmpty = engine.state === 'empty';
       const missing_address = isEmpty ? await this.#missingAddress() : undefined;
       const { boot_wait } = this.#parts.store.model;

@@ -7,14 +7,16 @@ import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { Problem } from '../../common/reason-code.js';
+import { skipRepeats } from '../../common/skip-repeats.js';
 import { leadingDrive } from '../../config/boot-medium.js';
 import { withEngine } from '../../engine/client.js';
 import { stampOf } from '../../host/reachable.js';
 import { parseNodeState, type NodeState } from '../../state/attribute.js';
 import { readChangedMedia } from '../../state/changed-media.js';
 import { readSpec } from '../../state/launch.js';
-import { parseMediaReports, type DriveReport } from '../../state/media-attribute.js';
+import type { DriveReport } from '../../state/media-attribute.js';
 import type { SupervisorParts } from '../cluster/parts.js';
+import { mediaAttribute } from './attributes.js';
 
 /**
  * The loaded drives of the primary whose image all other instances lack. Pure.
@@ -39,8 +41,10 @@ export function drivesToEmpty(
 
 export class MediaWatch {
   readonly #parts: SupervisorParts;
-  /** The last failure, which is logged once. */
-  #failure: string | undefined;
+  /** Receives the failures of each check. */
+  readonly #logFailures = skipRepeats((error) => {
+    if (error !== '') this.#parts.log.warn({ error }, 'failed to empty a CD-ROM drive; retrying');
+  });
   /** Since when all other instances have lacked the image of each drive. */
   #lackingSince: ReadonlyMap<string, number> = new Map();
 
@@ -53,7 +57,7 @@ export class MediaWatch {
     const { paths, store, cluster } = this.#parts;
     const { state, drives = [] } = store.model.observation?.engine ?? {};
     const isUnpaired = state === 'empty' || state === 'solo';
-    const published = parseMediaReports(isUnpaired ? await cluster.attribute('media') : new Map());
+    const published = mediaAttribute.parse(isUnpaired ? await cluster.attribute('media') : new Map());
     const instances = isUnpaired ? await this.#otherInstances() : new Map<string, never>();
     const [guestNode = ''] = [...instances].find(([, role]) => role === 'primary') ?? [];
     const { machine } = await readSpec(paths);
@@ -77,7 +81,12 @@ export class MediaWatch {
     const mayEmpty = state === 'solo' && store.model.protect !== false;
     const peers = [...instances.keys()].map((node) => published.get(node));
     const lacking = mayEmpty ? drivesToEmpty(own, peers).filter((drive) => drive !== leading) : [];
-    for (const drive of this.#withoutRecentLosses(lacking)) await this.#empty(drive, [...instances.keys()]);
+    const failures: string[] = [];
+    for (const drive of this.#withoutRecentLosses(lacking))
+      await this.#empty(drive, [...instances.keys()]).catch((error: unknown) => {
+        failures.push(`${drive.name}: ${messageOf(error)}`);
+      });
+    this.#logFailures(failures.join('; '));
   }
 
   #bootHazard(drive: DriveReport | undefined): Problem | undefined {
@@ -110,14 +119,7 @@ export class MediaWatch {
   async #empty({ name, medium }: DriveReport, nodes: readonly string[]): Promise<void> {
     const { paths, log } = this.#parts;
     const facts = { drive: name, image: medium, nodes };
-    try {
-      await withEngine(paths.engine_socket, (engine) => engine.withdrawMedium(name));
-      this.#failure = undefined;
-      log.warn(facts, 'emptied a CD-ROM drive, because no other node has its image for a replica');
-    } catch (error) {
-      if (this.#failure !== messageOf(error))
-        log.warn({ ...facts, error: messageOf(error) }, 'failed to empty a CD-ROM drive; retrying');
-      this.#failure = messageOf(error);
-    }
+    await withEngine(paths.engine_socket, (engine) => engine.withdrawMedium(name));
+    log.warn(facts, 'emptied a CD-ROM drive, because no other node has its image for a replica');
   }
 }

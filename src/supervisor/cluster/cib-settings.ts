@@ -2,7 +2,6 @@
 import { stat } from 'node:fs/promises';
 import { monotonic } from '../../common/clock.js';
 import type { Element } from '../../common/xml.js';
-import { nodeElement } from '../../pacemaker/cib.js';
 import { parseConstraint } from '../../pacemaker/fencing-constraint.js';
 import { canOutweighSoleCopy, hasPromotedConstraint } from '../../pacemaker/hazards.js';
 import { endPostponement, postponementOf } from '../../pacemaker/postponement.js';
@@ -10,7 +9,7 @@ import { completeSettings } from '../../pacemaker/production-settings.js';
 import { readResourceSettings } from '../../pacemaker/resource-settings.js';
 import { vmResources } from '../../pacemaker/resources.js';
 import { lacksReservation, reservationUpdate } from '../../pacemaker/sync-ports.js';
-import { cibConfiguration, modifyCib, setUtilization } from '../../pacemaker/tools.js';
+import { modifyCib, setUtilization } from '../../pacemaker/tools.js';
 import { placeConstraint } from '../../pacemaker/update-constraint.js';
 import { missingUtilization } from '../../pacemaker/utilization.js';
 import { readSpec } from '../../state/launch.js';
@@ -28,17 +27,17 @@ export async function watchCibFile({ store }: SupervisorParts): Promise<void> {
     store.update({ cib_change: { at: monotonic(), mtime_ms } });
 }
 
-/** Adds missing settings, and notes whether a constraint could outweigh the usual score of the guest's only copy. */
-export async function checkCibSettings(parts: SupervisorParts): Promise<void> {
+/**
+ * Adds missing settings. Notes the clone's ID, and whether a constraint could outweigh the usual score of the guest's
+ * only copy.
+ */
+export async function checkCibSettings(parts: SupervisorParts, cib: Element): Promise<void> {
   const { launch, store, log } = parts;
-  const cib = await cibConfiguration();
   const vm = readResourceSettings(cib, launch.resource);
   if (!vm || !canOutweighSoleCopy(cib, vm)) store.update({ top_score_need: 'none' });
   else store.update({ top_score_need: hasPromotedConstraint(cib, vm) ? 'urgent' : 'precaution' });
-  // An earlier supervisor may have left a postponement behind.
-  const own = nodeElement(cib, launch.node);
-  if (own && postponementOf(own, launch.resource)) store.update({ move_wait: 'postponed' });
   if (vm?.clone === undefined) return;
+  store.update({ clone: vm.clone });
   const restoreSettings = async () => {
     if (await completeSettings(cib, vm.id)) log.info('updated the production settings in the CIB');
   };

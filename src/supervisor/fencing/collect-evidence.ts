@@ -5,19 +5,11 @@ import type { EngineStatus } from '../../engine/messages.js';
 import { isComplete } from '../../fencing/decide.js';
 import type { EngineEvidence, Evidence } from '../../fencing/evidence.js';
 import { ignoreEarlierFencing, markRecentlyFenced, type ClusterView } from '../../pacemaker/cluster-view.js';
-import type { SupervisorParts } from '../cluster/parts.js';
 import type { ClusterSnapshot } from '../cluster/snapshot.js';
-import type { ResourceState } from '../instance/resource-state.js';
-import type { WitnessCoordinator } from '../witness/witness-coordinator.js';
-
-/** What the parts that act on fencing evidence share. */
-export interface FencingParts extends SupervisorParts {
-  readonly state: ResourceState;
-  readonly witness: WitnessCoordinator;
-}
+import type { InstanceParts } from './instance-parts.js';
 
 export function collectEvidence(
-  parts: FencingParts,
+  parts: InstanceParts,
   status: EngineStatus | undefined,
   snapshot: ClusterSnapshot,
 ): Evidence {
@@ -49,7 +41,7 @@ export function collectEvidence(
 }
 
 /** A demote counts on the replica. */
-export function givesUpReplica({ store, state }: FencingParts, status: EngineStatus | undefined): boolean {
+export function givesUpReplica({ store, state }: InstanceParts, status: EngineStatus | undefined): boolean {
   const { unwanted_replica, operations } = store.model;
   const isUnwanted = status !== undefined && unwanted_replica === status.generation;
   return isUnwanted && operations.length === 0 && state.isProtectionOff;

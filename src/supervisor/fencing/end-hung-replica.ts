@@ -6,10 +6,11 @@ import { limits } from '../../common/limits.js';
 import { decide } from '../../fencing/decide.js';
 import { checkNodeResponds } from '../../pacemaker/dc-query.js';
 import { queryCluster } from '../cluster/snapshot.js';
-import { collectEvidence, type FencingParts } from './collect-evidence.js';
+import { collectEvidence } from './collect-evidence.js';
+import type { InstanceParts } from './instance-parts.js';
 import type { FencingCoordinator } from './fencing-coordinator.js';
 
-export async function endHungReplica(parts: FencingParts, coordinator: FencingCoordinator): Promise<void> {
+export async function endHungReplica(parts: InstanceParts, coordinator: FencingCoordinator): Promise<void> {
   const { store, state } = parts;
   const { seen, session } = state.local;
   if (seen?.state !== 'in-sync') return;

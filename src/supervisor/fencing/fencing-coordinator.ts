@@ -17,7 +17,8 @@ import { checkNodeResponds } from '../../pacemaker/dc-query.js';
 import { fencingRecords } from '../../pacemaker/tools.js';
 import { runUnprotected, type UnprotectedParameters } from './run-unprotected.js';
 import { NO_SNAPSHOT, queryCluster, queryTokens } from '../cluster/snapshot.js';
-import { collectEvidence, givesUpReplica, type FencingParts } from './collect-evidence.js';
+import { collectEvidence, givesUpReplica } from './collect-evidence.js';
+import type { InstanceParts } from './instance-parts.js';
 
 interface Explanation {
   readonly seen: readonly string[];
@@ -35,9 +36,9 @@ type Pace = 'again' | 'later' | 'rest';
  * attributes, state.json and the engine, so a restarted supervisor can continue at any step.
  */
 export class FencingCoordinator {
-  readonly #parts: FencingParts;
-  readonly #state: FencingParts['state'];
-  readonly #witness: FencingParts['witness'];
+  readonly #parts: InstanceParts;
+  readonly #state: InstanceParts['state'];
+  readonly #witness: InstanceParts['witness'];
   /** A stale constraint or outdate request may exist. */
   #needsCleanup = true;
   /** The monotonic time of the last check that found nothing stale. */
@@ -50,7 +51,7 @@ export class FencingCoordinator {
   /** The generation of the local guest that was killed because a peer took over. */
   #givenUp: number | undefined;
 
-  constructor(parts: FencingParts) {
+  constructor(parts: InstanceParts) {
     this.#parts = parts;
     this.#state = parts.state;
     this.#witness = parts.witness;

@@ -1,10 +1,11 @@
 import { limits } from '../../common/limits.js';
 import { mayMergeJournal } from '../../fencing/journal-rules.js';
 import { queryCluster } from '../cluster/snapshot.js';
-import { collectEvidence, type FencingParts } from './collect-evidence.js';
+import { collectEvidence } from './collect-evidence.js';
+import type { InstanceParts } from './instance-parts.js';
 
 /** Starts the merge of the guest's failover journal once the old primary can no longer write. */
-export async function mergeJournal(parts: FencingParts): Promise<void> {
+export async function mergeJournal(parts: InstanceParts): Promise<void> {
   // A guest that shuts down for a stop also needs the merge.
   const { session } = parts.state.local;
   if (!session || (await session.status()).journal?.state !== 'waiting') return;

@@ -10,7 +10,8 @@ import {
 } from '../../fencing/promotion/clearance.js';
 import { placeConstraint, replaceConstraint } from '../../pacemaker/update-constraint.js';
 import { queryCluster, type ClusterSnapshot } from '../cluster/snapshot.js';
-import { collectEvidence, type FencingParts } from './collect-evidence.js';
+import { collectEvidence } from './collect-evidence.js';
+import type { InstanceParts } from './instance-parts.js';
 
 /** A promotion decision that needs no further constraint change. */
 type Clearance = Exclude<
@@ -27,7 +28,7 @@ export const CONSTRAINT_UNVERIFIED =
  * The cluster query must have started after the promote request. After a new constraint, the caller must retry with new evidence.
  */
 export async function checkPromotion(
-  parts: FencingParts,
+  parts: InstanceParts,
   status: EngineStatus,
   snapshot: ClusterSnapshot,
   cold_generation?: number,
@@ -54,7 +55,7 @@ export async function checkPromotion(
  * Why the cluster state forbids a cold boot on this node, if it does. Changes nothing.
  * @throws AgentError if the engine has failed. The boot gate would take a returned reason for an obstacle.
  */
-export async function whyNoColdStart(parts: FencingParts): Promise<string | undefined> {
+export async function whyNoColdStart(parts: InstanceParts): Promise<string | undefined> {
   const snapshot = await queryCluster(parts, 'others', { max_ms: limits.cluster_tool_max_ms });
   const evidence = collectEvidence(parts, await parts.state.requireSession().status(), snapshot);
   const clearance = clearColdStart(evidence, parts.launch.resource, evidence.durable.generation + 1);

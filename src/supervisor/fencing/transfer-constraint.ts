@@ -5,11 +5,12 @@ import type { EngineStatus } from '../../engine/messages.js';
 import { decideConstraintTransfer } from '../../fencing/decide.js';
 import { replaceConstraint } from '../../pacemaker/update-constraint.js';
 import { queryCluster, type ClusterSnapshot } from '../cluster/snapshot.js';
-import { collectEvidence, type FencingParts } from './collect-evidence.js';
+import { collectEvidence } from './collect-evidence.js';
+import type { InstanceParts } from './instance-parts.js';
 
 /** Replaces the former primary's constraint after a switchover. Retries while the cluster does not answer. Never throws. */
 export async function transferConstraint(
-  parts: FencingParts,
+  parts: InstanceParts,
   status: EngineStatus,
   first: Promise<ClusterSnapshot>,
 ): Promise<void> {

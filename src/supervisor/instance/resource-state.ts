@@ -165,15 +165,24 @@ export class ResourceState {
     this.enqueue(() => this.refresh(limits.shared_answer_ms));
   }
 
+  /** Records whether a status request has failed because the engine hangs. */
+  noteStatusError(error: unknown): void {
+    this.#setEngineHung(toAgentError(error, 'protocol').code === 'timeout');
+  }
+
+  #setEngineHung(is_engine_hung: boolean): void {
+    this.#parts.store.update({ is_engine_hung });
+  }
+
   /** Reads the engine status, then updates state.json, the attributes and the process record, in that order. */
   async refresh(max_age_ms = 0): Promise<void> {
     const { session } = this.local;
     if (this.#phase !== 'running' || !session) return;
     const engine = await this.local.observe(session).catch((error: unknown) => {
-      this.#parts.store.update({ is_engine_hung: toAgentError(error, 'protocol').code === 'timeout' });
+      this.noteStatusError(error);
       throw error;
     });
-    this.#parts.store.update({ is_engine_hung: engine.data_thread_idle_ms > limits.status_ms });
+    this.#setEngineHung(engine.data_thread_idle_ms > limits.status_ms);
     this.network.see(session, engine, this.local.wasPromoted);
     this.replica.check(session, engine);
     this.#markEmpty(engine.state === 'empty');

@@ -49,6 +49,8 @@ export interface Model {
   readonly next_boot?: Readonly<
     Partial<Record<'start' | 'records' | 'medium' | 'peers', Problem | undefined>>
   >;
+  /** The ID of the resource's clone, once the supervisor has read the CIB. */
+  readonly clone?: string;
   readonly top_score_need?: TopScoreNeed;
   /** The fencing constraint of this engine, while it has the guest's only copy. */
   readonly own_constraint?: FencingConstraint | undefined;

@@ -29,17 +29,18 @@ import { cibConfiguration, fencingHistory } from '../../pacemaker/tools.js';
 import { nextTransition } from '../../pacemaker/simulate.js';
 import type { GraphAction } from '../../pacemaker/transition-graph.js';
 import { queryFailover } from '../cluster/snapshot.js';
-import { collectEvidence, type FencingParts } from '../fencing/collect-evidence.js';
+import { collectEvidence } from '../fencing/collect-evidence.js';
+import type { InstanceParts } from '../fencing/instance-parts.js';
 import type { Promoter } from './promote.js';
 
 export class BusyFailover {
-  readonly #parts: FencingParts;
+  readonly #parts: InstanceParts;
   readonly #promoter: Promoter;
   /** When each pending action was first seen, by its description. */
   #firstSeen = new Map<string, number>();
   readonly #logOnce: (message: string) => void;
 
-  constructor(parts: FencingParts, promoter: Promoter) {
+  constructor(parts: InstanceParts, promoter: Promoter) {
     this.#parts = parts;
     this.#promoter = promoter;
     this.#logOnce = skipRepeats(parts.log.warn.bind(parts.log));

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from '../../common/clock.js';
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
+import type { Element } from '../../common/xml.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { forgetDegraded } from '../../pacemaker/workarounds/degraded-monitors.js';
 import { parseNodeState } from '../../state/attribute.js';
@@ -15,7 +16,7 @@ import type { EngineSession } from '../process/engine-session.js';
 import { offeredScore } from '../model/score-attribute.js';
 import { diskFailoverTarget } from '../health/hanging-disks.js';
 import type { SettingsReconciler } from '../settings/settings-reconciler.js';
-import type { FencingParts } from '../fencing/collect-evidence.js';
+import type { InstanceParts } from '../fencing/instance-parts.js';
 import { mergeJournal } from '../fencing/merge-journal.js';
 
 /** `is_final`: no node will be promoted. A replica would only let the nodes pass the guest back and forth. */
@@ -27,11 +28,11 @@ type Demotion = DemotePlan & { readonly leave: () => void };
 /** Runs the demote operation. It occupies the queue and may wait for fencing steps, which run concurrently. */
 export class Demoter {
   readonly #postponed: PostponedDemote;
-  readonly #parts: FencingParts;
-  readonly #state: FencingParts['state'];
+  readonly #parts: InstanceParts;
+  readonly #state: InstanceParts['state'];
   readonly #settings: SettingsReconciler;
 
-  constructor(parts: FencingParts, settings: SettingsReconciler) {
+  constructor(parts: InstanceParts, settings: SettingsReconciler) {
     this.#postponed = new PostponedDemote(parts);
     this.#parts = parts;
     this.#state = parts.state;
@@ -76,6 +77,11 @@ export class Demoter {
     if (outcome === 'pause' && isInGrace) return;
     log.warn({ outcome }, 'the scheduler does not promote this node; demoting the guest');
     await this.#demoteWithoutAction(outcome === 'pause');
+  }
+
+  /** See {@link PostponedDemote.adopt}. */
+  adoptPostponement(cib: Element): void {
+    this.#postponed.adopt(cib);
   }
 
   /** See `postponed-demote.ts`. */

@@ -10,8 +10,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
+import type { Element } from '../../common/xml.js';
 import { runsGuest } from '../../engine/messages.js';
 import { decideWaitingDemote } from '../../fencing/scheduled-steps.js';
+import { nodeElement } from '../../pacemaker/cib.js';
 import { clusterView } from '../../pacemaker/dc-query.js';
 import { pendingActions } from '../../pacemaker/pending-actions.js';
 import { endPostponement, postpone, postponementOf } from '../../pacemaker/postponement.js';
@@ -19,13 +21,13 @@ import { controllerState, IDLE, requestProbe } from '../../pacemaker/report-fail
 import { simulate } from '../../pacemaker/simulate.js';
 import { cibConfiguration } from '../../pacemaker/tools.js';
 import { recordPromoted } from '../../pacemaker/workarounds/stale-monitor.js';
-import type { FencingParts } from '../fencing/collect-evidence.js';
+import type { InstanceParts } from '../fencing/instance-parts.js';
 
 export class PostponedDemote {
-  readonly #parts: FencingParts;
+  readonly #parts: InstanceParts;
   #syncSeenAt: number | undefined;
 
-  constructor(parts: FencingParts) {
+  constructor(parts: InstanceParts) {
     this.#parts = parts;
   }
 
@@ -86,6 +88,13 @@ export class PostponedDemote {
       log.warn(`failed to ask the scheduler whether the guest must still move: ${messageOf(error)}`);
       return 'wait';
     }
+  }
+
+  /** Takes over a postponement that an earlier supervisor has left in the CIB. */
+  adopt(cib: Element): void {
+    const { launch, store } = this.#parts;
+    const own = nodeElement(cib, launch.node);
+    if (own && postponementOf(own, launch.resource)) store.update({ move_wait: 'postponed' });
   }
 
   /**

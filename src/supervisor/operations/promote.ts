@@ -18,7 +18,8 @@ import type { DurableState } from '../../state/durable-state.js';
 import { BlockedPromotion, PromotionWait } from './blocked-promotion.js';
 import { resumeGuest } from '../instance/resume-guest.js';
 import { isStillBlocked } from '../../fencing/promotion/clearance.js';
-import { collectEvidence, type FencingParts } from '../fencing/collect-evidence.js';
+import { collectEvidence } from '../fencing/collect-evidence.js';
+import type { InstanceParts } from '../fencing/instance-parts.js';
 import { checkPromotion, CONSTRAINT_UNVERIFIED } from '../fencing/promotion-checks.js';
 import { transferConstraint } from '../fencing/transfer-constraint.js';
 import { queryCluster, queryFailover, type ClusterSnapshot } from '../cluster/snapshot.js';
@@ -36,12 +37,12 @@ const RETRY_DELAYS = new Map<string | undefined, number>([
 
 /** Runs the promote operation, from the cluster query until the guest runs. */
 export class Promoter {
-  readonly #parts: FencingParts;
-  readonly #state: FencingParts['state'];
+  readonly #parts: InstanceParts;
+  readonly #state: InstanceParts['state'];
   /** The last attempt of the current promote was eligible for a cold boot. */
   #isCold = false;
 
-  constructor(parts: FencingParts) {
+  constructor(parts: InstanceParts) {
     this.#parts = parts;
     this.#state = parts.state;
   }

@@ -4,14 +4,14 @@ import type { ShutdownMode } from '../../engine/power-off.js';
 import { awaitMerge } from '../journal/await-merge.js';
 import { requestEarlyShutdown, shutDownGuest } from './shut-down-guest.js';
 import { stopEngine } from './stop-engine.js';
-import type { FencingParts } from '../fencing/collect-evidence.js';
+import type { InstanceParts } from '../fencing/instance-parts.js';
 
 /** Runs the stop operation, after the operations that are already queued. */
 export class Stopper {
-  readonly #parts: FencingParts;
+  readonly #parts: InstanceParts;
   #stopped: Promise<void> | undefined;
 
-  constructor(parts: FencingParts) {
+  constructor(parts: InstanceParts) {
     this.#parts = parts;
   }
 

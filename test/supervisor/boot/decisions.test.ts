@@ -69,7 +69,7 @@ describe('the first start', () => {
     ['of another size', [disk({ bytes: 1 << 21 })], 'the nodes have different data at the first start'],
   ])('the advice if a peer has data and the local disk is %s', (_, own, reason) => {
     const advice = advise({
-      ...{ resource: 'vm1', me: 'n1', durable: persistentState(0, null, 'none') },
+      ...{ resource: 'vm1', clone: 'vm1-clone', me: 'n1', durable: persistentState(0, null, 'none') },
       ...{ may_boot: false, is_inconsistent: false, kept_from: undefined },
       peer_disks: peers('0:-:unknown:secondary'),
       candidates: candidates(own, [disk()]),
