@@ -4,7 +4,6 @@ import { expect, onTestFinished, test } from 'vitest';
 import type { Lab } from '../lab/lab.js';
 import { adminStepOf } from './admin/plan.js';
 import { parseArguments } from './arguments.js';
-import { FORMER_NAMES } from './former-names.js';
 import { DEFAULT_GUEST, type GuestKind } from './guest.js';
 import { faultsNamed, planOf } from './plan.js';
 import { writeStory } from './timeline.js';
@@ -41,22 +40,13 @@ test.for<[Partial<GuestKind>, string, number]>([
   expect(faultsNamed(name, { ...DEFAULT_GUEST, ...kind })).toHaveLength(count);
 });
 
-test('every former name selects its fault', () => {
-  const missed = [...FORMER_NAMES].filter(
-    ([name, former]) => !faultsNamed(former).some((fault) => fault.name === name),
-  );
-  expect(missed).toEqual([]);
+test('--fault accepts a part of a name, with and without --admin', async () => {
+  const text = 'fails while the guest runs unprotected';
+  const name = 'the primary host fails while the guest runs unprotected';
+  const { seed, fault } = await parseArguments(['--seed', '17', '--fault', text]);
+  expect(faultsNamed(fault).map((one) => one.name)).toEqual([name]);
+  expect(adminStepOf(seed, 1, fault)?.fault.name).toBe(name);
 });
-
-test.for(['a guest that went on alone', 'fails while the guest runs unprotected'])(
-  '--fault accepts "%s", with and without --admin',
-  async (text) => {
-    const name = 'the primary host fails while the guest runs unprotected';
-    const { seed, fault } = await parseArguments(['--seed', '17', '--fault', text]);
-    expect(faultsNamed(fault).map((one) => one.name)).toEqual([name]);
-    expect(adminStepOf(seed, 1, fault)?.fault.name).toBe(name);
-  },
-);
 
 const BEGAN = new Date(2026, 11, 18, 5, 52, 29, 0).getTime();
 /** Sample lines in each log format. */

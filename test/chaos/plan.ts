@@ -3,7 +3,6 @@ import fc from 'fast-check';
 import { FOLLOWER_FAULTS, whileComparing } from './compare.js';
 import { SIDES, type Fault, type Side } from './fault.js';
 import { FAULTS } from './faults.js';
-import { matchesName } from './former-names.js';
 import { DEFAULT_GUEST } from './guest.js';
 import { lastingFaults } from './lasting-faults.js';
 import { SEQUENCES } from './sequences.js';
@@ -29,7 +28,7 @@ const UNTIMED_HOLDS_MS_MAX = 3000;
 export function faultsNamed(text: string, kind = DEFAULT_GUEST): readonly Fault[] {
   const faults = [...FAULTS, ...SEQUENCES, ...lastingFaults(kind), ...sickFaults(kind)];
   return (kind.compare ? [...faults, ...FOLLOWER_FAULTS].map(whileComparing) : faults).filter(({ name }) =>
-    matchesName(name, text),
+    name.includes(text),
   );
 }
 

@@ -81,14 +81,14 @@ export const DENSITY_FIELDS: readonly Field[] = [
   {
     name: 'idle_cpu_release_ratio',
     title: 'CPU time of an idle VM',
-    unit: '× release 0.7.0',
+    unit: '× the last release',
     measure: 'density-release',
     target: { most: 1 },
   },
   {
     name: 'idle_memory_release_ratio',
     title: 'memory of an idle VM without guest RAM',
-    unit: '× release 0.7.0',
+    unit: '× the last release',
     measure: 'density-release',
     target: { most: 1 },
   },

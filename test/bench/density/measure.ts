@@ -131,5 +131,5 @@ export const DENSITY: readonly ClusterBenchmark[] = [
   },
   { name: 'density-resync', title: 'concurrent initial syncs on a slow link', run: measureResync },
   { name: 'density-cib', title: 'CPU time of a supervisor with a large CIB', run: measureLargeCib },
-  { name: 'density-release', title: 'an idle VM, relative to release 0.7.0', run: compareWithRelease },
+  { name: 'density-release', title: 'an idle VM, relative to the last release', run: compareWithRelease },
 ];

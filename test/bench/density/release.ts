@@ -1,6 +1,7 @@
 // Compares the cost of an idle VM with that under the last release.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { LAST_RELEASE, LAST_RELEASE_DIR, LAST_RELEASE_SCRIPT } from '../../lab/last-release.js';
 import { PROJECT } from '../../lab/project.js';
 import type { Results } from '../report/results.js';
 import { orderOf } from '../rounds.js';
@@ -9,12 +10,10 @@ import { ratios } from '../statistics.js';
 import { withFleet, type Fleet } from './fleet.js';
 import { measureIdleCost, vmCpuPercent, type IdleCost } from './idle.js';
 
-const RELEASE = 'cache/previous-release/0.7.0';
-
 async function installRelease({ lab }: Fleet): Promise<void> {
   for (const node of lab.nodes) {
     await lab.node(node).run(['bash', '/run/project/packaging/install.sh', '--uninstall']);
-    await lab.node(node).run(['bash', `/run/project/${RELEASE}/packaging/install.sh`]);
+    await lab.node(node).run(['bash', `/run/project/${LAST_RELEASE_DIR}/packaging/install.sh`]);
   }
 }
 
@@ -29,8 +28,8 @@ const COSTS: readonly (readonly [title: string, unit: string, of: (cost: IdleCos
 
 /** Each run has a new cluster, and the two builds alternate. */
 export async function compareWithRelease(settings: Settings, results: Results): Promise<void> {
-  if (!existsSync(join(PROJECT, RELEASE, 'key')))
-    throw new Error(`${RELEASE} does not exist; run test/runner/build.sh last-release`);
+  if (!existsSync(join(PROJECT, LAST_RELEASE_DIR, 'key')))
+    throw new Error(`${LAST_RELEASE_DIR} does not exist; run bash ${LAST_RELEASE_SCRIPT}`);
   const [release, current]: [IdleCost[], IdleCost[]] = [[], []];
   for (let round = 0; round < settings.density_rounds; round += 1) {
     for (const costs of orderOf([release, current], round)) {
@@ -43,7 +42,7 @@ export async function compareWithRelease(settings: Settings, results: Results): 
     }
   }
   for (const [title, unit, of] of COSTS) {
-    results.record(`release 0.7.0: ${title}`, unit, release.map(of));
+    results.record(`release ${LAST_RELEASE}: ${title}`, unit, release.map(of));
     results.over(`this build: ${title}`, unit, current.map(of), release.map(of));
   }
   const ratioOf = (of: (cost: IdleCost) => number): number => ratios(current.map(of), release.map(of)).median;

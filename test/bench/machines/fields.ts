@@ -14,8 +14,8 @@ export const MACHINES_FIELDS: readonly Field[] = [
   {
     name: 'kvm_cpu_release_ratio',
     title: "QEMU's CPU time per checkpoint, 8 vCPUs",
-    unit: '× release 0.7.0',
+    unit: '× the last release',
     measure: 'machines-release',
-    target: { most: 0.75 },
+    target: { most: 1 },
   },
 ];

@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { median } from 'simple-statistics';
 import type { Reporter } from '../../demo/reporter.js';
+import { LAST_RELEASE, LAST_RELEASE_DIR, LAST_RELEASE_SCRIPT } from '../../lab/last-release.js';
 import { PROJECT } from '../../lab/project.js';
 import { isWanted, type Arguments } from '../arguments.js';
 import type { Results } from '../report/results.js';
@@ -17,7 +18,7 @@ import { obstacleOf, qemuVersionOf, type Platform } from './platform.js';
 import { VCPUS, sleepsPerVcpu, type MachineCost } from './table.js';
 
 const DIST = join(PROJECT, 'dist');
-const RELEASE_DIST = join(PROJECT, 'cache/previous-release/0.7.0/dist');
+const RELEASE_DIST = join(PROJECT, LAST_RELEASE_DIR, 'dist');
 
 interface Context {
   readonly testbed: Testbed;
@@ -68,8 +69,8 @@ async function compareWithRelease({
   progress,
 }: Context): Promise<void> {
   if (!existsSync(RELEASE_DIST))
-    throw new Error(`${RELEASE_DIST} does not exist; run test/runner/build.sh last-release`);
-  const release = { label: 'release 0.7.0', dist: RELEASE_DIST, costs: [] as CheckpointCost[] };
+    throw new Error(`${RELEASE_DIST} does not exist; run bash ${LAST_RELEASE_SCRIPT}`);
+  const release = { label: `release ${LAST_RELEASE}`, dist: RELEASE_DIST, costs: [] as CheckpointCost[] };
   const current = { label: 'this build', dist: DIST, costs: [] as CheckpointCost[] };
   for (let round = 0; round < settings.rounds; round += 1) {
     for (const { label, dist, costs } of orderOf([release, current], round)) {
@@ -106,7 +107,7 @@ export const MACHINES: readonly Part[] = [
   },
   {
     name: 'machines-release',
-    title: "QEMU's CPU time, relative to release 0.7.0",
+    title: "QEMU's CPU time, relative to the last release",
     accel: 'kvm',
     system: 'local',
     run: compareWithRelease,

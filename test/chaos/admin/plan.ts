@@ -5,7 +5,6 @@ import fc from 'fast-check';
 import { SITE_STOPS, type SiteStop } from '../../lab/site.js';
 import { SIDES, otherSide, type Fault, type Side } from '../fault.js';
 import { cables, killed, powerLost } from '../faults.js';
-import { matchesName } from '../former-names.js';
 import { DEFAULT_GUEST, type GuestKind } from '../guest.js';
 import { lastingFaults } from '../lasting-faults.js';
 import { faultsNamed } from '../plan.js';
@@ -172,7 +171,7 @@ export function adminStepOf(
 ): AdminStep | undefined {
   let left = number;
   for (let round = 0, misses = 0; misses < ROUNDS_MAX; round += 1) {
-    const steps = roundOf(seed, round, kind).filter(({ fault }) => matchesName(fault.name, named));
+    const steps = roundOf(seed, round, kind).filter(({ fault }) => fault.name.includes(named));
     if (left <= steps.length) return steps[left - 1];
     left -= steps.length;
     misses = steps.length === 0 ? misses + 1 : 0;

@@ -3,7 +3,6 @@
 import fc from 'fast-check';
 import type { Fault } from '../fault.js';
 import { CLOCKS, FAULTS } from '../faults.js';
-import { matchesName } from '../former-names.js';
 import { DEFAULT_GUEST } from '../guest.js';
 import { lastingFaults } from '../lasting-faults.js';
 import { hostFaults } from './hosts.js';
@@ -50,7 +49,7 @@ export const witnessFaultsNamed = (text: string, kind = DEFAULT_GUEST): readonly
     ...hostFaults(kind),
     ...lastingFaults(kind),
     ...(kind.disk === 'shared' ? JOURNAL : []),
-  ].filter(({ name }) => matchesName(name, text));
+  ].filter(({ name }) => name.includes(text));
 
 /** Returns step `number` of a seed, among the faults whose name contains `named`. */
 export function witnessStepOf(seed: number, number: number, named = '', kind = DEFAULT_GUEST): WitnessStep {

@@ -28,7 +28,7 @@ export function explicitParameters(lab: Lab, resource: string): Parameters {
   return { config: domainPath(resource), sync_address: addresses.join(';') };
 }
 
-/** Returns a command that leaves nothing to the agent. It serves tests of monitor intervals and of release 0.1.0. */
+/** Returns a command that leaves nothing to the agent. It serves tests of monitor intervals. */
 export function tunedCommand(
   lab: Lab,
   resource: string,

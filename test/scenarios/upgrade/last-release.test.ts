@@ -11,14 +11,13 @@ import { installRemoteShell, verifyFrom } from '../operations/remote-shell.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 import { FileCopies } from './file-copies.js';
 import { IMAGE, underLoad, upgradeNode } from './procedure.js';
-import { engineRelease, failOverTo, install, startPrevious } from './releases.js';
+import { expectEngine, failOverTo, install, startLastRelease } from './releases.js';
 import { ResyncDetector } from './resync-detector.js';
 
 // Beside another test cluster, the steps take ten minutes.
-test('a rolling upgrade from 0.7.0 of a guest that copies files, with a move and a power cut in each direction while the releases are mixed, and without a full resync', async (context) => {
-  const guest = await startPrevious(
+test('a rolling upgrade from the last release of a guest that copies files, with a move and a power cut in each direction while the releases are mixed, and without a full resync', async (context) => {
+  const guest = await startLastRelease(
     context,
-    '0.7.0',
     () => ProtectedGuest.hosts({ default_timers: true, qdevice: true, fence_duration_s: 10 }),
     createCommand(RESOURCE, { disk_mode: 'replicated' }),
   );
@@ -61,9 +60,9 @@ test('a rolling upgrade from 0.7.0 of a guest that copies files, with a move and
     });
     await guest.promotedOn(newer);
     expect(await settle()).toBe(newer);
-    expect(await engineRelease(guest, newer)).toBe('current');
+    await expectEngine(guest, newer, 'current');
     await expectEqualRam(newer);
-    await failOverTo(guest, settle, older, '0.7.0');
+    await failOverTo(guest, settle, older, 'last release');
     await detector.expectNoFullResync('a power cut');
     await upgradeNode(guest, older, (node) => install(guest, node));
     await settle();

@@ -13,8 +13,8 @@ const WAIT = { timeout_ms: 120_000 };
 /** Installs an update on a node. */
 export type Update = (node: string) => Promise<unknown>;
 
-export async function createImages({ lab }: ProtectedGuest, image: string = IMAGE): Promise<void> {
-  for (const node of lab.nodes) await lab.node(node).run(['truncate', '-s', IMAGE_SIZE, image]);
+export async function createImages({ lab }: ProtectedGuest): Promise<void> {
+  for (const node of lab.nodes) await lab.node(node).run(['truncate', '-s', IMAGE_SIZE, IMAGE]);
 }
 
 /** Waits until the guest is protected and has served requests and disk writes in that state. Returns the primary. */

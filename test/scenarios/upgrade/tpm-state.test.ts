@@ -9,7 +9,7 @@ import { releasedPath } from '../../fixtures/released.js';
 /** The headers that swtpm puts before the permanent state in its file. */
 const SWTPM_HEADER_BYTES = 16;
 
-test.for(['0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0'] as const)(
+test.for(['0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0'] as const)(
   'the newest TPM state of release %s is loaded',
   async (release) => {
     const file = gunzipSync(await readFile(releasedPath(release, 'n2/state.tpm.gz')));
