@@ -1,5 +1,5 @@
-// Scripts, configurations and stored files of each release keep working. Other tests cover the JSON output (demo/verify.ts
-// and the suite upgrade), the metrics, the backups, the sync key and the engine's files.
+// The stored files of every release still load, and the interfaces of 0.8.0 keep working. Other tests cover the JSON output
+// (demo/verify.ts), the metrics, the backups, the sync key and the engine's files.
 import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -26,6 +26,9 @@ import { readChangedMedia } from '../src/state/changed-media.js';
 import { DurableStore } from '../src/state/durable-state.js';
 import { readForcedBoot } from '../src/state/forced-boot.js';
 import { readSettingsRecord } from '../src/state/settings-record.js';
+import { readSyncPoints } from '../src/state/sync-points.js';
+import { readVotingNodes } from '../src/state/voting-nodes.js';
+import { ReadErrors } from '../src/supervisor/health/read-errors.js';
 import { RamMismatches } from '../src/supervisor/health/ram-mismatches.js';
 import { attributeName, NODE_ATTRIBUTES, type AttributeKey } from '../src/common/node-attributes.js';
 import { readWitnessKey } from '../src/witness/key.js';
@@ -60,6 +63,10 @@ test.for([
   ['0.7.0', 'n2', 'state.json', readState],
   ['0.7.0', 'n1', 'settings.json', readSettings],
   ['0.7.0', 'n2', 'settings.json', readSettings],
+  ['0.8.0', 'n1', 'state.json', readState],
+  ['0.8.0', 'n2', 'state.json', readState],
+  ['0.8.0', 'n1', 'settings.json', readSettings],
+  ['0.8.0', 'n2', 'settings.json', readSettings],
 ] as const)('release %s: %s/%s loads with all its fields', async ([release, node, file, read]) => {
   const paths = pathsOf(node, { KEMARI_STATE_DIR: releasedPath(release) });
   expect(await read(paths)).toEqual(JSON.parse(released(release, `${node}/${file}`)));
@@ -79,6 +86,8 @@ test.for([
   ['0.6.0', 'n2'],
   ['0.7.0', 'n1'],
   ['0.7.0', 'n2'],
+  ['0.8.0', 'n1'],
+  ['0.8.0', 'n2'],
 ] as const)('release %s: %s/disk-claim.json loads with all its fields', async ([release, node]) => {
   const paths = pathsOf(node, { KEMARI_STATE_DIR: releasedPath(release) });
   const stored = JSON.parse(released(release, `${node}/disk-claim.json`)) as object;
@@ -92,6 +101,24 @@ test('release 0.6.0: ram-mismatches.json loads with all its fields', async () =>
   await writeFile(file, stored);
   expect(await new RamMismatches(folder).clear()).toBe(3);
   expect(JSON.parse(await readFile(file, 'utf8'))).toEqual({ ...(JSON.parse(stored) as object), pages: 0 });
+});
+
+test('release 0.8.0: read-errors.json loads with all its fields', async () => {
+  const folder = await mkdtemp(join(tmpdir(), 'kemari-released-'));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  const [file, stored] = [join(folder, 'read-errors.json'), released('0.8.0', 'n2/read-errors.json')];
+  await writeFile(file, stored);
+  expect(await new ReadErrors(folder).clear()).toBe(2);
+  expect(JSON.parse(await readFile(file, 'utf8'))).toEqual({ ...(JSON.parse(stored) as object), errors: 0 });
+});
+
+test('release 0.8.0: voting-nodes.json loads', async () => {
+  expect(await readVotingNodes(pathsOf('n1', { KEMARI_STATE_DIR: releasedPath('0.8.0') }))).toEqual(['n3']);
+});
+
+test('release 0.8.0: the sync points of vda.marks load', async () => {
+  const points = await readSyncPoints(pathsOf('n2', { KEMARI_STATE_DIR: releasedPath('0.8.0') }));
+  expect(points?.disks).toContainEqual({ name: 'vda', own: 1799216261638, common: 1799216260632 });
 });
 
 test('release 0.7.0: the definition that adopt has saved loads with all its fields', () => {
@@ -114,23 +141,20 @@ test('release 0.4.0: witness.key loads and keeps its ID', async () => {
   expect((await readWitnessKey(path)).id).toBe('bcb3c9ddb01fa914');
 });
 
-test.for(['0.1.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0'] as const)(
+test.for(['0.1.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0'] as const)(
   'release %s: the domain XML is accepted',
   (release) => {
     expect(() => readDomain(released(release, 'vm1.xml'), 'vm1.xml')).not.toThrow();
   },
 );
 
-test.for(['0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0'] as const)(
-  'release %s: the help still lists each command',
-  (release) => {
-    const listed = (help: string) =>
-      commands.map(({ name }) => name).filter((name) => help.split(/\s+/).includes(name));
-    const before = listed(released(release, 'help.txt'));
-    expect(before).toContain('status');
-    expect(listed(overview(groups, commands))).toEqual(expect.arrayContaining(before));
-  },
-);
+test.for(RELEASES)('release %s: the help still lists each command', (release) => {
+  const listed = (help: string) =>
+    commands.map(({ name }) => name).filter((name) => help.split(/\s+/).includes(name));
+  const before = listed(released(release, 'help.txt'));
+  expect(before).toContain('status');
+  expect(listed(overview(groups, commands))).toEqual(expect.arrayContaining(before));
+});
 
 const releasedCommands = v.array(
   v.object({
@@ -162,9 +186,7 @@ describe.for(RELEASES)('release %s', (release) => {
   });
 
   test.for(['primary', 'secondary'])('the engine status of a %s loads with all its fields', (role) => {
-    const [{ engine }] = [JSON.parse(released(release, `status-${role}.json`))].flat() as [
-      { engine: unknown },
-    ];
+    const [{ engine }] = JSON.parse(released(release, `status-${role}.json`)) as [{ engine: unknown }];
     expect(lostFields(engine, v.parse(engineStatus, engine))).toEqual([]);
   });
 
@@ -255,7 +277,7 @@ test('no further attribute of a VM can be the status attribute of another VM', (
   const ambiguous = Object.values(NODE_ATTRIBUTES).flatMap(
     ({ name }) => /^kemari-(.+)-RESOURCE$/.exec(name)?.[1] ?? [],
   );
-  // Release 0.7.0 has these names. docs/reference/compatibility.md warns of them.
+  // Release 0.8.0 has these names. docs/reference/compatibility.md warns of them.
   expect(ambiguous.sort()).toEqual([
     ...['advice', 'ask', 'candidate', 'cause', 'check', 'clock', 'dead', 'endpoint', 'failure', 'forced'],
     ...['generation', 'hazards', 'inconsistent', 'journal', 'network', 'old-primary', 'outdated', 'owns'],

@@ -1,6 +1,6 @@
 // Runs the demo scenario as a test.
 import { expect, onTestFinished } from 'vitest';
-import { lostFields, released } from '../fixtures/released.js';
+import { RELEASES, lostFields, released } from '../fixtures/released.js';
 import { Lab } from '../lab/lab.js';
 import { Reporter } from './reporter.js';
 import { checkGuarantees } from './result.js';
@@ -27,15 +27,9 @@ export async function verifyDemo(debian: string | undefined, pacemaker: string):
 async function expectReleasedFields(lab: Lab, node: string, role: string): Promise<void> {
   const list = JSON.parse(await lab.node(node).run(['kemari', 'status', '--json'])) as unknown[];
   expect(list).toMatchObject([{ engine: { role } }]);
-  const lost = [
-    ...lostFields(JSON.parse(released('0.1.0', `status-${role}.json`)), list[0]),
-    ...lostFields(JSON.parse(released('0.2.0', `status-${role}.json`)), list),
-    ...lostFields(JSON.parse(released('0.3.0', `status-${role}.json`)), list),
-    ...lostFields(JSON.parse(released('0.4.0', `status-${role}.json`)), list),
-    ...lostFields(JSON.parse(released('0.5.0', `status-${role}.json`)), list),
-    ...lostFields(JSON.parse(released('0.6.0', `status-${role}.json`)), list),
-    ...lostFields(JSON.parse(released('0.7.0', `status-${role}.json`)), list),
-  ];
+  const lost = RELEASES.flatMap((release) =>
+    lostFields(JSON.parse(released(release, `status-${role}.json`)), list),
+  );
   // The keys of peer_disks are node names, not fields. The demo's guest has no TPM and no drive.
   expect(lost.filter((path) => !/\.(peer_disks\.\w+(\.tpm)?|engine\.drives)$/.test(path))).toEqual([]);
 }

@@ -94,7 +94,7 @@ test('a chain is restored, and only its overlays have the version that release 0
   expect(await readManifest(path('c'))).toMatchObject({ version: 2, base: '../b' });
 });
 
-test.for(['0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0'] as const)(
+test.for(['0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0'] as const)(
   'a chain of release %s is restored',
   async (release) => {
     await execa('tar', ['-xzf', releasedPath(release, 'backups.tar.gz'), '-C', root]);

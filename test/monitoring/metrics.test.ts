@@ -7,10 +7,10 @@ import { localInstanceOf } from '../../src/monitoring/local-instance.js';
 import { parseListenAddress, serveMetrics } from '../../src/monitoring/metrics-server.js';
 import { formatMetrics } from '../../src/monitoring/metrics.js';
 import { evidenceOf, protectionOf, type Protection } from '../../src/monitoring/overview.js';
-import { released } from '../fixtures/released.js';
+import { RELEASES, released } from '../fixtures/released.js';
 
 const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
-const reply = JSON.parse(released('0.1.0', 'status-primary.json')) as { engine: ReportedEngineStatus };
+const [reply] = JSON.parse(released('0.8.0', 'status-primary.json')) as [{ engine: ReportedEngineStatus }];
 const witness = { armed: true, host: 'n3', reason: null, failover_waits: null };
 
 function metricsOf(engine: ReportedEngineStatus, more: Partial<Protection> = {}): Promise<string> {
@@ -22,36 +22,32 @@ function metricsOf(engine: ReportedEngineStatus, more: Partial<Protection> = {})
   });
 }
 
-test('an engine of release 0.1.0 has no samples for the newer counters', async () => {
+test('the metrics of the engine do not need the cluster', async () => {
   const lines = (await metricsOf(reply.engine)).split('\n');
   expect(lines).toEqual(
     expect.arrayContaining([
       'kemari_cluster_up 0',
       'kemari_vm_protected{vm="vm1"} 0',
       'kemari_vm_state{vm="vm1",state="unknown"} 1',
-      'kemari_checkpoints_total{vm="vm1"} 97',
-      'kemari_guest_paused_ratio{vm="vm1"} 0.01',
+      'kemari_checkpoints_total{vm="vm1"} 101',
+      'kemari_guest_paused_ratio{vm="vm1"} 0',
     ]),
   );
-  expect(lines.filter((line) => line.startsWith('kemari_pause'))).toEqual([]);
 });
 
-test.for(['0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0'] as const)(
-  'every metric of release %s keeps its type and its labels',
-  async (release) => {
-    const [status] = JSON.parse(released(release, 'status-primary.json')) as [
-      typeof reply & { protection: Protection },
-    ];
-    const local = { ...localInstanceOf(status), read_at_ms: 0 };
-    const vms = [{ resource: 'vm1', protection: status.protection, local, is_local: true, host_hazards: [] }];
-    const withoutValues = (text: string) => text.match(/^(?:# TYPE .*|kemari_\S+)/gm) ?? [];
-    const before = withoutValues(released(release, 'metrics.txt'));
-    expect(before).toContain('kemari_engine_up{vm="vm1"}');
-    expect(withoutValues(await formatMetrics({ cluster: 'down', vms }))).toEqual(
-      expect.arrayContaining(before),
-    );
-  },
-);
+test.for(RELEASES)('every metric of release %s keeps its type and its labels', async (release) => {
+  const [status] = JSON.parse(released(release, 'status-primary.json')) as [
+    typeof reply & { protection: Protection },
+  ];
+  const local = { ...localInstanceOf(status), read_at_ms: 0 };
+  const vms = [{ resource: 'vm1', protection: status.protection, local, is_local: true, host_hazards: [] }];
+  const withoutValues = (text: string) => text.match(/^(?:# TYPE .*|kemari_\S+)/gm) ?? [];
+  const before = withoutValues(released(release, 'metrics.txt'));
+  expect(before).toContain('kemari_engine_up{vm="vm1"}');
+  expect(withoutValues(await formatMetrics({ cluster: 'down', vms }))).toEqual(
+    expect.arrayContaining(before),
+  );
+});
 
 test('only a VM with a witness has its metrics', async () => {
   expect(await metricsOf(reply.engine)).not.toMatch(/witness|failover/);

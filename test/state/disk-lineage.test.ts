@@ -79,6 +79,7 @@ test.for([
   ['0.5.0', 2],
   ['0.6.0', 2],
   ['0.7.0', 2],
+  ['0.8.0', 2],
 ] as const)(
   'the record of release %s matches its bitmap, and reveals a replaced disk',
   async ([release, generation]) => {
