@@ -75,7 +75,7 @@ export async function awaitReplicas(env: Environment): Promise<number> {
   return 0;
 }
 
-/** Suspends protect=false. A supervisor of release 0.6.0 has no such parameter, and closes the connection. */
+/** Suspends protect=false. The supervisor may be restarting, so the caller repeats the request. */
 async function requestReplica(resource: string, env: Environment): Promise<void> {
   const { supervisor_socket } = pathsOf(resource, env);
   await askSupervisor(supervisor_socket, { command: 'want-replica' }, limits.ping_ms).catch(() => undefined);

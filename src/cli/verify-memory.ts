@@ -50,8 +50,7 @@ export async function clearMismatches(given: MemoryArguments, env: Environment):
   const { resource, supervisor_socket } = pathsOf(resourceOfArgument(given.resource, env), env);
   const reply = await askSupervisor(supervisor_socket, { command: 'clear-mismatches' }, limits.action_ms);
   const cleared_pages = Number(reply['pages']);
-  // A supervisor of release 0.7.0 counts no read errors.
-  const cleared_read_errors = Number(reply['read_errors'] ?? 0);
+  const cleared_read_errors = Number(reply['read_errors']);
   const cleared = [
     ...(cleared_pages > 0 ? [formatPages(cleared_pages)] : []),
     ...(cleared_read_errors > 0

@@ -16,7 +16,7 @@ export const tuning = v.strictObject({
   freeze_timeout_ms: integer(...ranges.freeze_timeout_ms),
   flush: v.picklist(['strict', 'memory'], 'must be strict or memory'),
   resync_mib_per_s: integer(...ranges.resync_mib_per_s),
-  /** Absent if it is true, because an engine of release 0.7.0 rejects the field. */
+  /** The default is true. The engine's status and engine.json omit the default. */
   references: v.exactOptional(v.boolean()),
 });
 
@@ -43,6 +43,6 @@ export const linkSettings = {
     v.strictObject({ kind: v.literal('tls'), key: v.string() }),
     v.strictObject({ kind: v.literal('plain') }),
   ]),
-  /** The agent sends it only if it is true, because an engine of an earlier release rejects the field. */
+  /** The default is false. */
   rdma: v.optional(v.boolean()),
 };

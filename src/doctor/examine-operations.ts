@@ -106,7 +106,7 @@ export function examineTimeoutsForSize(
   });
 }
 
-/** The agent adds on-fail=demote, so these findings concern an operator's value or an instance of release 0.2.0. */
+/** The agent adds on-fail=demote, so these findings concern an operator's value. */
 function examineOnFail({ id, operations }: ResourceSettings): Problem[] {
   const monitors = operations.filter(isPrimaryMonitor);
   const [monitor, another] = monitors;
@@ -120,7 +120,6 @@ function examineOnFail({ id, operations }: ResourceSettings): Problem[] {
       remedy: replaceCommand(id, monitor, { on_fail: 'demote' }) + (another ? ' --force' : ''),
     },
   ];
-  // Reported only with the previous finding, so that a cluster that passed under release 0.1.0 still exits 0.
   if (promote && promote.on_fail === undefined)
     problems.push({
       verdict: 'weak',

@@ -4,7 +4,7 @@ import { isYes } from '../pacemaker/cib.js';
 import { failuresOf } from '../pacemaker/cluster-status.js';
 import { parseScore } from '../pacemaker/resource-settings.js';
 import { examineOperations } from './examine-operations.js';
-import { and, type DoctorEvidence, type Finding } from './finding.js';
+import type { DoctorEvidence, Finding } from './finding.js';
 import type { VmSettings } from './settings.js';
 
 type Problem = Omit<Finding, 'about'>;
@@ -28,7 +28,6 @@ export function examineVm(vm: VmSettings, evidence: DoctorEvidence): readonly Fi
     ...examineClone(vm),
     ...examineLink(id, evidence),
     ...examineOperations(resource, (environment['OCF_RESKEY_monitor_scripts'] ?? '').trim() !== ''),
-    ...examineReload(vm),
   ];
   const says =
     protection?.state === 'stopped'
@@ -82,19 +81,6 @@ function examineLink(id: string, { default_links, corosync }: DoctorEvidence): P
           says: `${says}: a busy guest can delay cluster traffic and cause fencing`,
           remedy,
         },
-  ];
-}
-
-/** A note, because every rolling upgrade passes through this state. */
-function examineReload({ nodes_without_reload: nodes }: VmSettings): Problem[] {
-  if (nodes.length === 0) return [];
-  return [
-    {
-      verdict: 'good',
-      note: true,
-      says: `an earlier release started the instance on ${and(nodes)}: Pacemaker restarts it for some parameter changes`,
-      remedy: 'finish the upgrade before you change a parameter (see docs/upgrading.md)',
-    },
   ];
 }
 

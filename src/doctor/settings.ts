@@ -14,8 +14,6 @@ export interface VmSettings {
   /** Set if the resource is not a promotable clone: the command that fixes this. */
   readonly make_promotable: string | undefined;
   readonly priority: number;
-  /** The nodes whose instance Pacemaker has started with the metadata of release 0.2.0 or earlier. */
-  readonly nodes_without_reload: readonly string[];
   /** Its parameters, as the agent gets them. */
   readonly environment: Readonly<Record<string, string>>;
 }
@@ -72,20 +70,7 @@ function readVm(cib: Element, { id, primitive, parameters }: VmResource): VmSett
       has_fencing_constraint: Boolean(parseConstraint(id, cib)),
       make_promotable: makePromotableCommand(cib, primitive),
       priority: parseScore(resource.meta('priority')),
-      nodes_without_reload: nodesWithoutReload(cib, id),
       environment: { OCF_RESOURCE_INSTANCE: id, ...Object.fromEntries(variables) },
     },
   ];
-}
-
-/** The scheduler takes the list of non-reloadable parameters from the operation history, not from the metadata. */
-function nodesWithoutReload(cib: Element, resource: string): string[] {
-  const isOld = ({ attributes }: Element) =>
-    attributes.get('id') === `${resource}_last_0` &&
-    attributes.get('operation') !== 'stop' &&
-    ['0', '8'].includes(attributes.get('rc-code') ?? '') &&
-    (attributes.get('op-force-restart') ?? '').trim() !== '';
-  return descendants(cib, 'node_state')
-    .filter((state) => descendants(state, 'lrm_rsc_op').some(isOld))
-    .flatMap(({ attributes }) => attributes.get('uname') ?? []);
 }

@@ -111,7 +111,7 @@ export class EngineClient {
     await this.#ask({ command: 'take-over-disks', generation, ...known }, emptyReply, timeoutMs);
   }
 
-  /** Describes an image lock that would fail a cold boot. An engine of release 0.5.0 reports none. */
+  /** Describes an image lock that would fail a cold boot. */
   async findLockedDisk(): Promise<string | undefined> {
     try {
       await this.#ask({ command: 'check-disk-locks' }, emptyReply, limits.engine_command_ms);

@@ -69,10 +69,22 @@ export type PortStatus = v.InferOutput<typeof portStatus>;
 const delays = v.object({ count, loss_us: count, bandwidth_us: count, cpu_us: count, disk_us: count });
 export type Delays = v.InferOutput<typeof delays>;
 
+const totals = v.object({
+  ...{ pauses: count, pause_us: count, releases: count, output_delay_us: count, crashes: count },
+  resets: v.optional(count, 0),
+  delays: v.optional(delays, { count: 0, loss_us: 0, bandwidth_us: 0, cpu_us: 0, disk_us: 0 }),
+  /** In blocks of 4 KiB. */
+  references: v.optional(v.object({ sent: count, read_blocks: count }), { sent: 0, read_blocks: 0 }),
+});
+
+/**
+ * An engine whose status does not parse counts as failed, and its guest is ended. A field that was added later
+ * therefore has a default.
+ */
 export const engineStatus = v.object({
   engine_id: v.string(),
   engine_version: v.string(),
-  /** Under KVM, the engine saves and loads the vCPU state that QEMU omits. Absent up to release 0.6.0. */
+  /** Under KVM, the engine saves and loads the vCPU state that QEMU omits. */
   vcpu_records: v.optional(v.boolean()),
   resource: v.string(),
   role: v.picklist(roles),
@@ -181,20 +193,9 @@ export const engineStatus = v.object({
   half_copies: v.optional(v.boolean(), false),
   /** The event that keeps the guest paused until the resource restarts. */
   crash: v.optional(v.nullable(v.string()), null),
-  /** Counters since the engine started. Null for an engine of release 0.1.0. */
-  totals: v.optional(
-    v.nullable(
-      v.object({
-        ...{ pauses: count, pause_us: count, releases: count, output_delay_us: count, crashes: count },
-        // These are absent for an engine of release 0.4.0.
-        ...{ resets: v.optional(count), delays: v.optional(delays) },
-        // In blocks of 4 KiB. Absent for an engine of release 0.7.0.
-        references: v.optional(v.object({ sent: count, read_blocks: count })),
-      }),
-    ),
-    null,
-  ),
-  /** The comparison of RAM. Present on a protected primary, except on Xen and with a node of release 0.5.0. */
+  /** Counters since the engine started. */
+  totals: v.optional(totals, { pauses: 0, pause_us: 0, releases: 0, output_delay_us: 0, crashes: 0 }),
+  /** The comparison of RAM. Present on a protected primary, except on Xen. */
   scrub: v.optional(
     v.object({
       pages: count,
@@ -203,29 +204,29 @@ export const engineStatus = v.object({
       pass_ended_ms: v.nullable(count),
     }),
   ),
-  /** Wrong pages of a replica that this engine has found. Absent for an engine of release 0.5.0. */
-  ram_mismatches: v.optional(count),
-  /** Reads of a disk replica that have failed or stalled on this secondary. Absent for an engine of release 0.7.0. */
-  replica_read_errors: v.optional(count),
+  /** Wrong pages of a replica that this engine has found. */
+  ram_mismatches: v.optional(count, 0),
+  /** Reads of a disk replica that have failed or stalled on this secondary. */
+  replica_read_errors: v.optional(count, 0),
   /** The nodes that get no replica because of `max_delay`. Absent if there are none. */
   avoided_peers: v.optional(v.array(v.string())),
-  /** The guest has ejected a PCI device from this QEMU. Absent otherwise, and up to release 0.7.0. */
+  /** The guest has ejected a PCI device from this QEMU. Absent otherwise. */
   device_ejected: v.optional(v.boolean()),
-  /** The current sizes and media. Absent if the guest has no drives, and for an engine of release 0.2.0. */
+  /** The current sizes and media. Absent if the guest has no drives. */
   drives: v.optional(v.array(drive)),
-  /** The guest's interfaces on this host, in their order. Absent for an engine of release 0.3.0. */
+  /** The guest's interfaces on this host, in their order. Absent if it has none. */
   ports: v.optional(v.array(portStatus)),
   /** Why the last inspection of the ports failed. */
   ports_error: v.optional(v.string()),
-  /** The most recent error of each subsystem, those that stop the guest first. Absent if there are none, and up to release 0.6.0. */
+  /** The most recent error of each subsystem, those that stop the guest first. Absent if there are none. */
   errors: v.optional(v.array(v.object({ subsystem: v.string(), message: v.string(), cause: optionalCause }))),
   /** The most recent error. */
   last_error: v.nullable(v.string()),
-  /** The reason code of `last_error`. Absent if it has none, and for an engine of release 0.4.0. */
+  /** The reason code of `last_error`. Absent if it has none. */
   last_error_cause: optionalCause,
 });
 export type EngineStatus = v.InferOutput<typeof engineStatus>;
-/** The status as a supervisor of any release passes it on. Fields of later releases may be missing. */
+/** The status as a supervisor passes it on, before the defaults are applied. */
 export type ReportedEngineStatus = v.InferInput<typeof engineStatus>;
 
 /** Whether an unreachable peer has paused the guest, after `freeze_timeout` or with commit=sync. */

@@ -2,7 +2,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from '../common/clock.js';
 import { limits } from '../common/limits.js';
-import { EngineRefusal } from './client.js';
 import { isPausedForPeer, runsGuest, type EngineStatus, type TuningChange } from './messages.js';
 
 export type ShutdownMode = 'acpi' | 'agent';
@@ -20,13 +19,7 @@ export async function requestShutdown(
   owner: Pick<GuestOwner, 'pressPowerButton' | 'agentShutdown'>,
   mode: ShutdownMode,
 ): Promise<void> {
-  try {
-    await (mode === 'agent' ? owner.agentShutdown() : owner.pressPowerButton());
-  } catch (error) {
-    // An engine of an older release does not know agent-shutdown.
-    if (!(error instanceof EngineRefusal) || error.engine_code !== 'bad-request') throw error;
-    await owner.pressPowerButton();
-  }
+  await (mode === 'agent' ? owner.agentShutdown() : owner.pressPowerButton());
 }
 
 /** Requests a shutdown. @returns false if no guest runs here */

@@ -20,8 +20,7 @@ export function sampleScrub(socket: string, bytes_per_s?: number): Promise<Scrub
   });
 }
 
-export const NO_SCRUB =
-  'the scrub needs a protected guest under KVM or TCG, and a release after 0.5.0 on both nodes';
+export const NO_SCRUB = 'the scrub needs a protected guest under KVM or TCG';
 
 export interface ScrubResult {
   readonly bytes: number;
@@ -46,8 +45,7 @@ export async function followPass(
         `${resource} moved or lost its protection during the comparison: see kemari status, and try again`,
       );
     const bytes = now.scrub.pages * PAGE_BYTES;
-    if (!now.scrub.commanded)
-      return { bytes, differing_pages: (now.ram_mismatches ?? 0) - (first.ram_mismatches ?? 0) };
+    if (!now.scrub.commanded) return { bytes, differing_pages: now.ram_mismatches - first.ram_mismatches };
     onProgress(now.scrub.compared_pages * PAGE_BYTES, bytes);
     await sleep(POLL_MS);
   }

@@ -28,7 +28,7 @@ export interface InstanceReport {
   readonly node: string;
   /** The value of the status attribute, such as `in sync`. */
   readonly status: string;
-  /** Missing for a healthy secondary and for a supervisor of release 0.1.0. */
+  /** Missing for a healthy secondary. */
   readonly condition: DatedCondition | undefined;
   readonly pending_changes?: readonly string[] | undefined;
 }

@@ -13,7 +13,6 @@ const reasons = new Map([
   ['overflow', 'the traffic exceeds the buffers of the comparison'],
   ['starting', 'the follower is starting'],
   ['peer-mode', 'the secondary has another sync_mode'],
-  ['peer-release', 'the secondary runs an older release: upgrade it'],
 ]);
 
 /** The share of packets that needed no checkpoint while the pair compared, or null without any. */

@@ -156,8 +156,7 @@ function engineRows(engine: ReportedEngineStatus, since: number | null | undefin
   for (const { device, state, reason } of engine.ports ?? [])
     if (state !== 'up') rows.push(['network', `${device} ${state}: ${reason ?? ''}`]);
   if (engine.ports_error !== undefined) rows.push(['network', `not checked: ${engine.ports_error}`]);
-  for (const error of engine.errors?.map(({ message }) => message) ?? [engine.last_error])
-    if (error !== null) rows.push(['last error', error]);
+  for (const { message } of engine.errors ?? []) rows.push(['last error', message]);
   return rows;
 }
 

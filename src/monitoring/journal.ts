@@ -46,7 +46,7 @@ export async function withJournal<Result extends Verdict & { readonly primary: s
   );
 }
 
-/** The attribute is missing while the cluster is stopped, and if release 0.5.0 has stopped the VM. */
+/** The attribute is missing while the cluster is stopped. */
 async function localJournal(
   { resource, cluster }: VmEvidence,
   env: Environment,

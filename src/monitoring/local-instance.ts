@@ -37,7 +37,7 @@ export interface LocalInstance {
 
 const lenient = <Schema extends v.GenericSchema>(schema: Schema) => v.fallback(v.optional(schema), undefined);
 
-/** Fills in the engine fields that earlier releases omit. A supervisor of release 0.1.0 reports no condition. */
+/** A part that does not parse must not hide the rest of the reply. */
 const reply = v.object({ engine: lenient(engineStatus), condition: lenient(datedCondition) });
 
 const LINK_DOWN = { reason: 'the sync link is down', cause: { code: 'link-lost' } } as const;

@@ -10,7 +10,7 @@ export interface Sample {
   >;
 }
 
-/** A value is undefined if the interval has no event to average, or if the engine does not report it. */
+/** A value is undefined if the interval has no event to average. */
 export interface Rates {
   readonly pause_ms: number | undefined;
   readonly output_delay_ms: number | undefined;
@@ -24,17 +24,16 @@ export interface Rates {
 export function ratesBetween(before: Sample, after: Sample): Rates | undefined {
   const seconds = (after.at_ms - before.at_ms) / 1000;
   if (before.engine.engine_id !== after.engine.engine_id || seconds <= 0) return undefined;
-  const growth = (read: (engine: Sample['engine']) => number | undefined) =>
-    (read(after.engine) ?? 0) - (read(before.engine) ?? 0);
+  const growth = (read: (engine: Sample['engine']) => number) => read(after.engine) - read(before.engine);
   const mean_ms = (sum_us: number, count: number) => (count > 0 ? sum_us / count / 1000 : undefined);
   return {
     pause_ms: mean_ms(
-      growth((e) => e.totals?.pause_us),
-      growth((e) => e.totals?.pauses),
+      growth((e) => e.totals.pause_us),
+      growth((e) => e.totals.pauses),
     ),
     output_delay_ms: mean_ms(
-      growth((e) => e.totals?.output_delay_us),
-      growth((e) => e.totals?.releases),
+      growth((e) => e.totals.output_delay_us),
+      growth((e) => e.totals.releases),
     ),
     checkpoints_per_s: growth((e) => e.checkpoints) / seconds,
     pages_per_s: growth((e) => e.checkpoint_pages) / seconds,

@@ -10,6 +10,7 @@ import { quorumHazard, quorumVotes } from '../pacemaker/quorum-votes.js';
 import { readResourceSettings } from '../pacemaker/resource-settings.js';
 import { vmResources } from '../pacemaker/resources.js';
 import { cibConfiguration, corosyncMap } from '../pacemaker/tools.js';
+import type { InstanceStatus } from './local-instance.js';
 import type { Overview } from './overview.js';
 
 /** By resource. */
@@ -26,7 +27,7 @@ export async function readHazards({ cluster, vms }: Overview): Promise<Hazards> 
   ]);
   const quorum = votes && quorumHazard(votes, parseCmap(map).has('quorum.device.model'));
   return new Map(
-    enabled.map(({ resource, protection, host_hazards }) => {
+    enabled.map(({ resource, protection, host_hazards, local }) => {
       const vm = root && readResourceSettings(root, resource);
       const nodes = protection.nodes.filter(({ role }) => role !== null).map(({ node }) => node);
       const fencing =
@@ -36,6 +37,7 @@ export async function readHazards({ cluster, vms }: Overview): Promise<Hazards> 
       return [
         resource,
         [
+          ...unsupportedRelease(resource, local.details, cluster),
           ...host_hazards,
           ...(root ? disabledPredecessors(root, cluster, resource) : []),
           ...(quorum ? [quorum] : []),
@@ -44,6 +46,22 @@ export async function readHazards({ cluster, vms }: Overview): Promise<Hazards> 
       ];
     }),
   );
+}
+
+/** Reports a local instance from before release 0.8.0, which is the first to report `replica_read_errors`. Pure. */
+export function unsupportedRelease(
+  resource: string,
+  { node = 'this node', engine }: InstanceStatus,
+  { vms }: Pick<ClusterStatus, 'vms'>,
+): Hazard[] {
+  if (!engine || engine.replica_read_errors !== undefined) return [];
+  const clone = vms.find(({ id }) => id === resource)?.clone ?? resource;
+  return [
+    {
+      reason: `the instance on ${node} runs release ${engine.engine_version}, which cannot replicate with the installed release`,
+      next_step: `upgrade all nodes to 0.8.0 first (see docs/upgrading.md), or disable the VM for the upgrade: pcs resource disable ${clone} --wait`,
+    },
+  ];
 }
 
 /** A cold boot waits until the VMs in boot_after are up. Pure. */

@@ -8,11 +8,6 @@ export function isPromotedEarly({ waits }: VmEvidence): boolean {
   return !waits.some(({ cause }) => cause === 'requires' || cause === 'unfencing');
 }
 
-/** A supervisor of release 0.4.0 takes a ticket from a node even if the cluster has a quorum device. */
-export function hasWrongIssuer({ cmap, settings }: GapEvidence, { issuer }: VmEvidence): boolean {
-  return cmap.has('quorum.device.net.host') && settings.nodes.some((node) => node === issuer);
-}
-
 export function examineTuning(evidence: GapEvidence): readonly Finding[] {
   const obstacle = topologyObstacle(evidence.cmap, evidence.settings.nodes.length);
   return evidence.vms.flatMap((vm) => {
@@ -25,11 +20,6 @@ export function examineTuning(evidence: GapEvidence): readonly Finding[] {
         verdict: 'bad',
         says: `the pair is armed, but ${obstacle.reason}`,
         remedy: 'kemari tune --apply',
-      });
-    else if (hasWrongIssuer(evidence, vm))
-      findings.push({
-        ...{ about, verdict: 'bad', remedy: 'kemari tune --apply' },
-        says: `the pair uses the witness on ${vm.issuer ?? ''}, so the quorum device could vote for the side without the guest`,
       });
     for (const { reason, next_step } of vm.has_witness || isPromotedEarly(vm) ? vm.promote_hazards : [])
       findings.push({

@@ -19,7 +19,7 @@ import {
   type Property,
 } from './cib-changes.js';
 import type { FenceTime, GapEvidence, TuneEvidence, VmEvidence } from './evidence.js';
-import { hasWrongIssuer, isPromotedEarly } from './examine-tuning.js';
+import { isPromotedEarly } from './examine-tuning.js';
 import { expectedGaps, type GapInputs, type Gaps } from './gap.js';
 import { planTimers, timersOf } from './timers.js';
 import { chooseWitness } from './witness.js';
@@ -71,15 +71,9 @@ interface VmPlan {
 }
 
 /** A parameter change must not restart the primary. */
-function reloadObstacle({ id, resource, nodes_without_reload }: VmSettings): Advice | undefined {
+function reloadObstacle({ resource }: VmSettings): Advice | undefined {
   const [hazard] = operationHazards(resource);
-  if (hazard) return { refused: 'witness', ...hazard };
-  if (nodes_without_reload.length === 0) return undefined;
-  return {
-    refused: 'witness',
-    reason: `a parameter change would restart ${id} on ${nodes_without_reload.join(' and ')}`,
-    next_step: 'follow the advice of: kemari doctor',
-  };
+  return hazard && { refused: 'witness', ...hazard };
 }
 
 /** A promotion that gets no grant can fail. That must not cost the replica. */
@@ -108,8 +102,7 @@ function planVm(
 ): VmPlan {
   const is_supported = !topologyObstacle(evidence.cmap, evidence.settings.nodes.length);
   const search = evidence.searches.get(vm.id) ?? { answering: [] };
-  const keeps_witness =
-    vm.has_witness && is_supported && !hasWrongIssuer(evidence, vm) && !search.lacks_device;
+  const keeps_witness = vm.has_witness && is_supported && !search.lacks_device;
   const found = keeps_witness ? undefined : chooseWitness(evidence, search);
   const choice =
     found && 'hosts' in found ? (reloadObstacle(settings) ?? promoteObstacle(vm, 'witness') ?? found) : found;

@@ -12,9 +12,10 @@ import { formatConstraint, RESTORE_IN_PROGRESS } from '../../src/pacemaker/fenci
 import { readParameters } from '../../src/pacemaker/parameters.js';
 import { readVotes } from '../../src/pacemaker/quorum-votes.js';
 
-const CIB = readFileSync(new URL('../fixtures/cib/protected.xml', import.meta.url), 'utf8')
-  .replace('<op name="promote"', '<op on-fail="demote" name="promote"')
-  .replaceAll(/op-force-restart="[^"]*"/g, 'op-force-restart=""');
+const CIB = readFileSync(new URL('../fixtures/cib/protected.xml', import.meta.url), 'utf8').replace(
+  '<op name="promote"',
+  '<op on-fail="demote" name="promote"',
+);
 const property = (name: string, value: string) =>
   `<nvpair id="extra-${name}" name="${name}" value="${value}"/>`;
 
@@ -422,14 +423,6 @@ test('a note says what a push of the configuration can cost', () => {
   ]);
   expect(notes({ settings, protection })).toContain('no primary can restore the fencing constraint');
   expect(notes({ protection })).toBe('');
-});
-
-test('an instance that an earlier release started is a note', () => {
-  const settings = cib('', ...ADVISED, ['op-force-restart=""', 'op-force-restart=" config "']);
-  expect(found({ settings }).at(-1)).toMatchObject({
-    note: true,
-    says: expect.stringContaining('n1 and n2') as string,
-  });
 });
 
 test.each([

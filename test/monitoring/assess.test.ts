@@ -6,9 +6,11 @@ import { parseCause, type ReasonCode } from '../../src/common/reason-code.js';
 import { parseXml } from '../../src/common/xml.js';
 import type { ReportedEngineStatus } from '../../src/engine/messages.js';
 import type { VmState } from '../../src/monitoring/assess.js';
+import { describeInstance } from '../../src/monitoring/describe-instance.js';
 import { withFailedFencing } from '../../src/monitoring/failed-fencing.js';
 import { localInstanceOf, type InstanceStatus } from '../../src/monitoring/local-instance.js';
 import { evidenceOf, protectionOf } from '../../src/monitoring/overview.js';
+import { unsupportedRelease } from '../../src/monitoring/read-hazards.js';
 import { summarize } from '../../src/monitoring/summary.js';
 import { readClusterStatus, type ClusterStatus } from '../../src/pacemaker/cluster-status.js';
 import type { FencingRecord } from '../../src/pacemaker/fencing-history.js';
@@ -119,7 +121,13 @@ test.each<[string, ClusterStatus | string, Attributes, VmState, RegExp]>([
     'unprotected',
     /the VM's "XML"/,
   ],
-  ['an older supervisor', cluster(), [['solo'], ['empty']], 'unprotected', /no secondary is connected/],
+  [
+    'a primary without a condition',
+    cluster(),
+    [['solo'], ['empty']],
+    'unprotected',
+    /no secondary is connected/,
+  ],
   [
     'a lagging attribute',
     cluster(),
@@ -466,8 +474,12 @@ test('the VMs in the output of Pacemaker 3 are found', () => {
   ]);
 });
 
-const replyOf = (role: string) =>
-  JSON.parse(released('0.1.0', `status-${role}.json`)) as InstanceStatus & { engine: ReportedEngineStatus };
+type Reply = InstanceStatus & { engine: ReportedEngineStatus };
+
+function replyOf(role: string): Reply {
+  const [reply] = JSON.parse(released('0.8.0', `status-${role}.json`)) as [Reply];
+  return reply;
+}
 
 test('supervisors of the last release give a protected VM', () => {
   const { report } = localInstanceOf(replyOf('primary'));
@@ -475,7 +487,7 @@ test('supervisors of the last release give a protected VM', () => {
   expect(protectionOf(evidenceOf('vm1', cluster(), report, [peer]))).toMatchObject({
     protected: true,
     primary: 'n1',
-    since_ms: null,
+    since_ms: 1_799_216_222_113,
   });
 });
 
@@ -485,15 +497,39 @@ test.each([
 ])('the local engine and the local supervisor may report the code %s', (code, remedy) => {
   const reply = replyOf('primary');
   const cause = { code: code as ReasonCode, node: 'n1' };
-  const engine = { ...reply.engine, disks_refuse: true, last_error: 'reworded', last_error_cause: cause };
+  const engine = {
+    ...reply.engine,
+    disks_refuse: true,
+    errors: [{ subsystem: 'disks', message: 'reworded', cause }],
+  };
   const condition = { name: 'unhealthy', reason: 'reworded', since_ms: null, cause } as const;
   for (const details of [
-    { ...reply, engine },
+    { ...reply, engine, condition: null },
     { ...reply, condition },
   ]) {
     const { report } = localInstanceOf(details);
     expect(protectionOf(evidenceOf('vm1', cluster(), report, [])).next_step).toMatch(remedy);
   }
+});
+
+test('an instance from before release 0.8.0 is shown, and has a hazard with the upgrade step', () => {
+  const current = replyOf('primary');
+  const engine = {
+    ...current.engine,
+    engine_version: '0.7.0',
+    totals: undefined,
+    replica_read_errors: undefined,
+  };
+  const old = { ...current, engine };
+  expect(localInstanceOf(old).report?.status).toBe('protected');
+  expect(describeInstance(old, true)).toContain('primary, protected');
+  expect(unsupportedRelease('vm1', old, cluster())).toEqual([
+    {
+      reason: expect.stringContaining('n1 runs release 0.7.0') as string,
+      next_step: expect.stringMatching(/0\.8\.0 first.*pcs resource disable vm1-clone --wait$/) as string,
+    },
+  ]);
+  expect(unsupportedRelease('vm1', current, cluster())).toEqual([]);
 });
 
 test('a secondary that has lost its link does not trust the attributes of the primary', () => {

@@ -119,7 +119,7 @@ test('status shows that the ports could not be inspected', () => {
 });
 
 test('an error that the note repeats stands once', () => {
-  const engine = { ...primary, last_error: 'cannot reach n2' };
+  const engine = { ...primary, errors: [{ subsystem: 'replication', message: 'cannot reach n2' }] };
   const monitor = { code: 191, recurring: 191, first: 8, reason: 'no replica: cannot reach n2' };
   const status = { resource: 'vm1', node: 'n1', engine };
   expect(describeInstance({ ...status, monitor }).match(/cannot reach n2/g)).toHaveLength(1);

@@ -2,14 +2,15 @@ import { expect, test } from 'vitest';
 import type { Protection } from '../../src/monitoring/overview.js';
 import { RateHistory, ratesBetween, type Sample } from '../../src/monitoring/rates.js';
 import { sparkline, topScreen, type TopView } from '../../src/monitoring/top-screen.js';
+import { ZERO_TOTALS } from '../fixtures/evidence.js';
 
 function sample(step: number, engine_id = 'a'): Sample {
   const totals = {
+    ...ZERO_TOTALS,
     pauses: 10 * step,
     pause_us: 15_000 * step,
     releases: 4 * step,
     output_delay_us: 20_000 * step,
-    crashes: 0,
   };
   const counters = { checkpoints: 10 * step, checkpoint_pages: 500 * step, checkpoint_bytes: 2 ** 21 * step };
   return { at_ms: 2000 * step, engine: { engine_id, totals, sync_progress: null, ...counters } };
@@ -25,9 +26,7 @@ test('rates and means cover only the last interval', () => {
   });
 });
 
-test('an older engine has no means, and a restarted engine leaves a gap', () => {
-  const old = (step: number) => ({ ...sample(step), engine: { ...sample(step).engine, totals: null } });
-  expect(ratesBetween(old(1), old(2))).toMatchObject({ pause_ms: undefined, checkpoints_per_s: 5 });
+test('a restarted engine leaves a gap', () => {
   const history = new RateHistory(3);
   for (const one of [sample(1), sample(2), sample(3, 'b'), sample(4, 'b')]) history.add(one);
   expect(history.rates.map((rates) => rates?.checkpoints_per_s)).toEqual([5, undefined, 5]);

@@ -18,6 +18,7 @@ import { OwnAttributes } from '../../src/supervisor/cluster/own-attributes.js';
 import { Store } from '../../src/supervisor/model/store.js';
 import { EngineSession, type SessionOwner } from '../../src/supervisor/process/engine-session.js';
 import { Supervisor } from '../../src/supervisor/supervisor.js';
+import { ZERO_TOTALS } from '../fixtures/evidence.js';
 
 export const UUID = '11111111-2222-4333-8444-555555555555';
 const CIB = readFileSync(new URL('../fixtures/cib/protected.xml', import.meta.url), 'utf8');
@@ -89,6 +90,7 @@ export const HEALTHY_ENGINE = {
   ...{ engine_id: 'e1', generation: 1, guest: 'running', swap_generation: null, sync_progress: null },
   ...{ crash: null, last_error: null, paused_for: null, half_copies: false, data_thread_idle_ms: 0 },
   ...{ disks_wait_ms: 0, disks_refuse: false, disks_unreadable: false, ack_wait_ms: 0, tuning: {} },
+  totals: ZERO_TOTALS,
 } as unknown as EngineStatus;
 
 export function createSupervisor(

@@ -199,12 +199,6 @@ test.for<[string, Cluster, string[], string[]]>([
   ['nothing on an untuned cluster', { qdevice: false, clone: { 'migration-threshold': '3' } }, [], ['token']],
   ['a failure limit', { ...TUNED, clone: { 'migration-threshold': '3' } }, ['weak'], ['migration-threshold']],
   [
-    "a node's ticket beside a quorum device",
-    { ...armedWith('n2'), nodes: 4, qdevice: true },
-    ['bad'],
-    ['token', 'witness'],
-  ],
-  [
     'a ticket in an unsupported cluster',
     { ...armedWith('third'), cmap: { ...TUNED.cmap, 'quorum.device.net.algorithm': 'lms' } },
     ['bad'],

@@ -1,12 +1,12 @@
 // Compares each replica that a drill would promote with its guest.
-import { AgentError, messageOf } from '../../common/error.js';
+import { AgentError } from '../../common/error.js';
 import type { Reporter } from '../../disks/reporter.js';
 import { followPass, formatPages, NO_SCRUB } from '../../engine/scrub-pass.js';
 import type { Plan } from './plan.js';
 import type { RelayClient } from './relay-client.js';
 
 /**
- * Only warns on Xen, with an older node, and with --fence but no remote shell.
+ * Only warns on Xen, and with --fence but no remote shell.
  * @throws AgentError refused: a page differed, or the pass did not end
  */
 export async function compareMemory(
@@ -19,9 +19,7 @@ export async function compareMemory(
     const sample = async (start = false) =>
       (await primary.request({ command: 'scrub', resource, start })).scrub;
     const first = await sample(true).catch((error: unknown) => {
-      const is_unreachable = error instanceof AgentError && error.code === 'unavailable';
-      // Release 0.5.0 sends no error code.
-      if (is_unreachable ? fence : messageOf(error).includes('unknown request')) return messageOf(error);
+      if (fence && error instanceof AgentError && error.code === 'unavailable') return error.message;
       throw error;
     });
     if (typeof first === 'object' && first.state !== 'protected')

@@ -60,7 +60,7 @@ export function advance(watch: Watch, engine: Sample, now_ms: number): Watch {
 
 function lossOf(first: Sample, engine: Sample): string | null {
   if (engine.state === 'ended') return 'the guest powered off';
-  if (engine.crash !== null || (engine.totals?.crashes ?? 0) > (first.totals?.crashes ?? 0))
+  if (engine.crash !== null || engine.totals.crashes > first.totals.crashes)
     return 'the guest panicked or its watchdog expired';
   if (engine.state === 'empty' || engine.state === 'receiving') return 'the copy of the guest was discarded';
   const wasBooted = first.role === 'secondary' && engine.role === 'primary' && engine.promotion_us === null;

@@ -57,7 +57,7 @@ export class PingProbe {
         if ((await probe.awaitReply(limits.drill_ping_check_ms)) !== undefined) return probe;
         causes.push(`no reply on ${node}`);
       } catch (error) {
-        // The node may lack a login, or run release 0.4.0.
+        // The node may lack a login.
         if (!(error instanceof AgentError)) throw error;
         causes.push(error.message);
       }

@@ -14,7 +14,7 @@ export const relayRequest = v.variant('command', [
   v.object({ command: v.literal('watch'), ...pair }),
   /** Kills the local primary's engine and QEMU. */
   v.object({ command: v.literal('kill'), ...pair }),
-  /** Starts to ping the guest. A second request only forgets the gaps so far. Release 0.4.0 refuses this command. */
+  /** Starts to ping the guest. A second request only forgets the gaps so far. */
   v.object({
     command: v.literal('ping'),
     address: v.pipe(
@@ -22,7 +22,7 @@ export const relayRequest = v.variant('command', [
       v.check((text) => isIP(text) !== 0),
     ),
   }),
-  /** Samples the scrub of the local primary, and may start a pass. Release 0.5.0 refuses this command. */
+  /** Samples the scrub of the local primary, and may start a pass. */
   v.object({ command: v.literal('scrub'), resource: v.string(), start: v.boolean() }),
   v.object({ command: v.literal('report') }),
 ]);

@@ -10,7 +10,7 @@ import { readIdentity, renderDefinition, type Identity, type LiveSettings } from
 export interface LocalGuest extends Omit<LiveSettings, 'id'> {
   readonly qemu_pid: number;
   readonly state: Extract<DomainState, 'booted' | 'arrived' | 'paused' | 'watchdog-paused' | 'panicked'>;
-  /** The domain XML with which the instance started. An instance of release 0.2.0 has none. */
+  /** The domain XML with which the instance started. Undefined if its record is missing. */
   readonly xml: string | undefined;
   readonly pending_changes: readonly string[];
 }

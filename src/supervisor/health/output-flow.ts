@@ -29,7 +29,7 @@ export type OutputSample = Pick<
 /** Tracks how long output has flowed. The caller must report every engine state, and a sample about once a second. */
 export class OutputFlow {
   #since: number | undefined;
-  #totals: OutputSample['totals'] = null;
+  #totals: OutputSample['totals'] | undefined;
   /** The engine's progress counters while the guest or its packets wait, and when they were first seen. */
   #wait: { readonly progress: string; readonly since: number } | undefined;
 
@@ -63,7 +63,7 @@ export class OutputFlow {
   #recentDelayMs({ totals }: OutputSample): number {
     const before = this.#totals;
     this.#totals = totals;
-    if (!before || !totals || totals.releases <= before.releases) return 0;
+    if (!before || totals.releases <= before.releases) return 0;
     return (totals.output_delay_us - before.output_delay_us) / (totals.releases - before.releases) / 1000;
   }
 

@@ -86,7 +86,7 @@ export class ConditionReporter {
         this.#parts.store.update({ condition: this.condition });
     }
     this.#logged = text;
-    this.#logCrash(engine.totals?.crashes ?? 0);
+    this.#logCrash(engine.totals.crashes);
   }
 
   /** A crash that resets the guest does not change its condition. */

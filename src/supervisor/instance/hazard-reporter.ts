@@ -52,7 +52,7 @@ export class HazardReporter {
       Promise.all([this.#mismatches.see(engine), this.#readErrors.see(engine)]).catch((error: unknown) => {
         log.warn({ error: messageOf(error) }, 'failed to record a RAM mismatch or a read error');
       });
-    this.#delay.see(engine?.state === 'protected' ? engine.totals?.delays : undefined, monotonic());
+    this.#delay.see(engine?.state === 'protected' ? engine.totals.delays : undefined, monotonic());
     const [before, hazards] = [this.#reported, this.#hazards(engine?.peer.node ?? 'the secondary')];
     if (engine?.device_ejected) hazards.push(EJECTED);
     const lacks = (list: readonly HostHazard[]) => (one: HostHazard) =>

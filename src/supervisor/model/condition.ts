@@ -31,8 +31,6 @@ export interface ConditionEvidence {
     | 'disks_refuse'
     | 'ack_wait_ms'
     | 'errors'
-    | 'last_error'
-    | 'last_error_cause'
     | 'avoided_peers'
     | 'journal'
   >;

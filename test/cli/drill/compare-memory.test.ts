@@ -5,7 +5,6 @@ import { AgentError } from '../../../src/common/error.js';
 const unreachable = new AgentError('unavailable', 'ssh failed');
 
 test.for([
-  ['an older relay', false, new AgentError('refused', 'n1 refused the drill: unknown request'), true],
   ['no remote shell with --fence', true, unreachable, true],
   ['a protected guest without a scrub', false, { state: 'protected' }, true],
   ['no remote shell', false, unreachable, false],

@@ -6,9 +6,10 @@ import {
   type Sample,
   type Watch,
 } from '../../../src/cli/drill/observation.js';
+import { ZERO_TOTALS } from '../../fixtures/evidence.js';
 
 const peer = { connected: true, silent: false, silence_ms: 0, node: 'n1', engine_id: null, connections: 1 };
-const totals = { pauses: 0, pause_us: 0, releases: 0, output_delay_us: 0, crashes: 2 };
+const totals = { ...ZERO_TOTALS, crashes: 2 };
 const common = { generation: 4, crash: null, promotion_us: null, totals, peer };
 const REPLICA: Sample = { ...common, role: 'secondary', state: 'in-sync' };
 const PRIMARY: Sample = { ...common, role: 'primary', state: 'protected' };

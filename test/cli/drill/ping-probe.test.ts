@@ -27,12 +27,12 @@ test.each<[local: string, fence: boolean, online: string, has_macvtap: boolean, 
   },
 );
 
-/** n1 runs release 0.4.0, n2 gets replies, and n3 has no route. */
+/** n1 has no login, n2 gets replies, and n3 has no route. */
 function start(nodes: readonly string[], has_macvtap = false): Promise<PingProbe> {
   let replies = 0;
   const relayOn = (node: string) => ({
     request: (): Promise<RelayState> => {
-      if (node === 'n1') return Promise.reject(new AgentError('refused', 'unknown request'));
+      if (node === 'n1') return Promise.reject(new AgentError('unavailable', 'ssh failed'));
       replies += 1;
       return Promise.resolve({
         ok: {},
@@ -54,7 +54,7 @@ test('the first node that gets a reply pings', async () => {
 
 test('the refusal names the cause on each node, or macvtap', async () => {
   await expect(start(['n1', 'n3'])).rejects.toThrow(
-    'failed to ping 192.0.2.10 (unknown request; ping failed on n3: no route): correct that, or omit --ping',
+    'failed to ping 192.0.2.10 (ssh failed; ping failed on n3: no route): correct that, or omit --ping',
   );
   await expect(start([], true)).rejects.toThrow('cannot reach a guest on macvtap; omit --ping');
 });

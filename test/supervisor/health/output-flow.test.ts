@@ -6,7 +6,7 @@ import {
   type Flow,
   type OutputSample,
 } from '../../../src/supervisor/health/output-flow.js';
-import { engines } from '../../fixtures/evidence.js';
+import { engines, ZERO_TOTALS } from '../../fixtures/evidence.js';
 
 const flow = (change: Partial<Flow> = {}): Flow => ({
   flowing_ms: 60_000,
@@ -62,11 +62,11 @@ describe('output in the state protected', () => {
   const tuning = { sync_mode: 'adaptive', interval_ms: 2000, latency_budget_ms: 10 } as const;
   const quiet: OutputSample = {
     ...{ paused_for: null, held_packets: 0, released_packets: 0, checkpoints: 0, ack_wait_ms: 0 },
-    ...{ disks_wait_ms: 0, disks_refuse: false, totals: null, tuning },
+    ...{ disks_wait_ms: 0, disks_refuse: false, totals: ZERO_TOTALS, tuning },
   };
   const releases = (releases: number, each_ms: number) => ({
     checkpoints: releases,
-    totals: { pauses: 0, pause_us: 0, crashes: 0, releases, output_delay_us: releases * each_ms * 1000 },
+    totals: { ...ZERO_TOTALS, releases, output_delay_us: releases * each_ms * 1000 },
   });
   /** Whether a check that fails after 5 s counts, with one sample a second. */
   function counts(sampleAt: (second: number) => Partial<OutputSample>): boolean {

@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { createConnection, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { coded } from '../../../src/common/reason-code.js';
+import { coded, type Cause } from '../../../src/common/reason-code.js';
 import { limits } from '../../../src/common/limits.js';
 import { AgentWatch, pingAgent, type PingResult } from '../../../src/supervisor/health/agent-watch.js';
 import {
@@ -22,24 +22,34 @@ const condition = (engine: Partial<ConditionEvidence['engine']>, rest: Partial<C
       disks_wait_ms: 0,
       disks_refuse: false,
       ack_wait_ms: 0,
-      last_error: null,
       ...engine,
     },
     ...rest,
   });
 
+const errorIn = (
+  subsystem: string,
+  message: string,
+  cause?: Cause,
+): Pick<ConditionEvidence['engine'], 'errors'> => ({
+  errors: [{ subsystem, message, cause }],
+});
+
 test.each([
   [condition({}), 'protected', null],
-  [condition({ state: 'solo', last_error: 'keys differ' }), 'unprotected', 'keys differ'],
-  [condition({ state: 'syncing', last_error: 'an earlier error' }), 'syncing', null],
+  [condition({ state: 'solo', ...errorIn('replication', 'keys differ') }), 'unprotected', 'keys differ'],
+  [condition({ state: 'syncing', ...errorIn('replication', 'an earlier error') }), 'syncing', null],
   [condition({ crash: 'panic' }), 'crashed', 'the guest panicked and is paused'],
-  [condition({ disks_refuse: true, last_error: 'no space' }), 'unhealthy', 'no space'],
+  [condition({ disks_refuse: true, ...errorIn('disks', 'no space') }), 'unhealthy', 'no space'],
   [condition({ ack_wait_ms: 2_999 }), 'protected', null],
   [condition({ ack_wait_ms: 3_000 }), 'unhealthy', expect.stringMatching(/sync link is too slow/) as string],
-  [condition({ state: 'frozen', ack_wait_ms: 9_000, last_error: 'lost' }), 'frozen', 'lost'],
+  [condition({ state: 'frozen', ack_wait_ms: 9_000, ...errorIn('replication', 'lost') }), 'frozen', 'lost'],
   [condition({}, { guest_problem: coded('health-check', 'script failed') }), 'unhealthy', 'script failed'],
   [
-    condition({ state: 'frozen', last_error: 'lost' }, { guest_problem: coded('agent-silent', 'silent') }),
+    condition(
+      { state: 'frozen', ...errorIn('replication', 'lost') },
+      { guest_problem: coded('agent-silent', 'silent') },
+    ),
     'frozen',
     'lost',
   ],
@@ -54,10 +64,12 @@ test.each([
 
 test('a condition has the reason code of the problem that it reports, and of no other', () => {
   const full = { code: 'no-space', node: 'n2' } as const;
-  const error = { last_error: 'why', last_error_cause: full };
+  const error = errorIn('replication', 'why', full);
   const network = { reason: 'why', cause: { code: 'network-missing' } } as const;
   expect(condition({ state: 'solo', ...error })?.cause).toEqual(full);
-  expect(condition({ disks_refuse: true, ...error }, { guest_problem: network })?.cause).toEqual(full);
+  expect(
+    condition({ disks_refuse: true, ...errorIn('disks', 'why', full) }, { guest_problem: network })?.cause,
+  ).toEqual(full);
   expect(condition({ ack_wait_ms: 3_000, ...error })?.cause).toEqual({ code: 'slow-link' });
   expect(condition(error, { guest_problem: network })?.cause).toEqual(network.cause);
   expect(condition({ state: 'in-sync' }, { replica_problem: network })?.cause).toEqual(network.cause);
@@ -67,15 +79,15 @@ test('a condition has the reason code of the problem that it reports, and of no 
   expect(condition({ disks_refuse: true })?.cause).toEqual({ code: 'disk-failing' });
   expect(condition({ state: 'syncing', ...error })?.cause).toBeUndefined();
   const limited = { code: 'resync-limited', node: 'n2' } as const;
-  expect(condition({ state: 'syncing', ...error, last_error_cause: limited })?.cause).toEqual(limited);
+  expect(condition({ state: 'syncing', ...errorIn('replication', 'why', limited) })?.cause).toEqual(limited);
 });
 
 test('a later error of the link does not hide the disk that stops the guest', () => {
   const disks = { subsystem: 'disks', message: 'full', cause: { code: 'no-space', node: 'n1' } } as const;
   const link = { subsystem: 'replication', message: 'failed to connect', cause: undefined };
-  const engine = { state: 'solo' as const, errors: [disks, link], last_error: link.message };
+  const engine = { state: 'solo' as const, errors: [disks, link] };
   expect(condition({ ...engine, disks_refuse: true })).toMatchObject({ reason: 'full', cause: disks.cause });
-  expect(condition({ ...engine, last_error: 'full' })).toMatchObject({ reason: link.message });
+  expect(condition(engine)).toMatchObject({ reason: link.message });
 });
 
 test('the time is that of the loss or recovery of protection, and is unknown after a supervisor restart', () => {
