@@ -23,7 +23,7 @@ import { whyNotPlaced } from './placement.js';
 import { planAdoption, type AdoptPlan } from './plan-adopt.js';
 import type { DiskMode } from './plan-disks.js';
 import { returnToLibvirt, type Return } from './release.js';
-import { readSaved, type Origin } from './saved-definition.js';
+import { readSaved, type Origin, type SavedVirtualDomain } from './saved-definition.js';
 import { refuse, Session, type SessionOptions } from './session.js';
 import { commandLine, describeStep, type Step } from './step.js';
 import { idOfDomain, type DomainId } from './virsh.js';
@@ -187,10 +187,7 @@ function describePlan(
   ];
 }
 
-function describeConstraints(
-  title: string,
-  constraints: NonNullable<Origin['virtual_domain']>['constraints'],
-): string[] {
+function describeConstraints(title: string, constraints: SavedVirtualDomain['constraints']): string[] {
   const none = '# no direct replacement: see "Constraints" in docs/migrating.md';
   return section(
     title,

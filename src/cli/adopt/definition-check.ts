@@ -6,7 +6,7 @@ import { parseDomain } from '../../domain/read-domain.js';
 import { hostProbes } from '../../host/probes.js';
 import { resolveForImport } from '../../resolve/resolve-domain.js';
 import type { ChangedMedia } from '../../state/changed-media.js';
-import { describeChanges } from './domain-differences.js';
+import { findChanges } from './domain-differences.js';
 import { missingInLibvirt } from './libvirt-needs.js';
 import type { DefinitionChanges } from './release-advice.js';
 import type { Refusal } from './step.js';
@@ -111,7 +111,7 @@ async function compare(
     reasons.push(`${subject} has a <backingStore> that differs from the image on this node: ${remedy}`);
   reasons.push(...chains.flatMap((chain) => chain.missing ?? []));
   const changed_drives = applyMedia(used.document.root, media);
-  return { reasons, changed_drives, changes: describeChanges(used.document.root, document.root) };
+  return { reasons, changed_drives, changes: findChanges(used.document.root, document.root) };
 }
 
 /**

@@ -44,16 +44,37 @@ function describe(element: Element | undefined): string {
   return element ? elide(valueOf(element), VALUE_CHARACTERS) || 'present' : 'absent';
 }
 
-function compareParts(before: Map<string, Element>, after: Map<string, Element>, parent: string): string[] {
-  return [...new Set([...before.keys(), ...after.keys()])].flatMap((key) => {
+export interface DomainChange {
+  /** The device or the top-level element that contains the change. */
+  readonly part: Element;
+  /** The name of its child that contains the change. Undefined if the part itself changes. */
+  readonly child: string | undefined;
+  /** The line for the operator. */
+  readonly text: string;
+}
+
+/** @param ancestors the elements that contain the compared ones, outermost first */
+function compareParts(
+  before: Map<string, Element>,
+  after: Map<string, Element>,
+  prefix = '',
+  ancestors: readonly Element[] = [],
+): DomainChange[] {
+  return [...new Map([...before, ...after])].flatMap(([key, element]) => {
     const old = before.get(key);
     const now = after.get(key);
-    const subject = `${parent}${key}`;
-    if (!old || !now) return [`${subject} is ${now ? 'added' : 'removed'}`];
+    const subject = `${prefix}${key}`;
+    const path = [...ancestors, element];
+    const change = (what: string): DomainChange => ({
+      part: ancestors[0] ?? element,
+      child: path[1]?.name,
+      text: `${subject} ${what}`,
+    });
+    if (!old || !now) return [change(now ? 'is added' : 'is removed')];
     const isSame = valueOf(old, true) === valueOf(now, true);
     return [
-      ...(isSame ? [] : [`${subject} changes from ${describe(old)} to ${describe(now)}`]),
-      ...compareParts(childrenOf(old), childrenOf(now), `${subject}: `),
+      ...(isSame ? [] : [change(`changes from ${describe(old)} to ${describe(now)}`)]),
+      ...compareParts(childrenOf(old), childrenOf(now), `${subject}: `, path),
     ];
   });
 }
@@ -65,11 +86,11 @@ function childrenOf({ children }: Element): Map<string, Element> {
   );
 }
 
-/** One line for each difference. Both domains must be imported, so that equal settings have equal spellings. */
-export function describeChanges(before: Element, after: Element): string[] {
+/** Both domains must be imported, so that equal settings have equal spellings. */
+export function findChanges(before: Element, after: Element): DomainChange[] {
   return [
-    ...compareParts(childrenOf(before), childrenOf(after), ''),
-    ...compareParts(devicesOf(before), devicesOf(after), ''),
+    ...compareParts(childrenOf(before), childrenOf(after)),
+    ...compareParts(devicesOf(before), devicesOf(after)),
   ];
 }
 

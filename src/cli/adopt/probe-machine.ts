@@ -94,11 +94,11 @@ export async function describeMismatches(
     if (own.host.probe === null || host.probe === null) continue;
     const difference = await compareProbes(engineOf(env), own.host.probe, host.probe);
     if (difference === undefined) continue;
-    const remedy = difference.startsWith('accelerator')
+    const remedy = difference.accelerators_differ
       ? 'enable KVM on both nodes'
       : "for a difference of the CPU, run virsh edit and set mode='host-model', or a model that both nodes run; otherwise install the same QEMU on both nodes";
     reasons.push(
-      `${node} could not hold the replica, because its machine differs (${difference}): ${remedy}`,
+      `${node} could not hold the replica, because its machine differs (${difference.description}): ${remedy}`,
     );
   }
   return reasons;

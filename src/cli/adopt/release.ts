@@ -20,6 +20,7 @@ import { whileChanging, whilePlanningRelease } from './guest-state.js';
 import { withNamedFirmware } from './named-firmware.js';
 import { resourceToRelease } from './names.js';
 import { planRelease, type ReleaseEvidence, type ReleasePlan } from './plan-release.js';
+import { recreationCommands } from './recreate-virtual-domain.js';
 import { describeDefinitionChanges, type DefinitionChanges } from './release-advice.js';
 import { SHUT_OFF } from './report.js';
 import { readSaved, savedPath } from './saved-definition.js';
@@ -27,7 +28,7 @@ import { refuse, Session, type SessionOptions } from './session.js';
 import { describeStep, type Step } from './step.js';
 import { describeShutdownLimit, shutdownLimitOf, watchForcedOff } from './stop-limit.js';
 import { lastParameters } from './survey-copies.js';
-import { isUnmanaged, recreationCommands, virtualDomains } from './virtual-domain.js';
+import { isUnmanaged, virtualDomains } from './virtual-domain.js';
 
 export interface ReleaseOptions extends SessionOptions {
   readonly resource: string;
@@ -75,7 +76,7 @@ export async function release(options: ReleaseOptions, env: Environment): Promis
       resource,
       result: options.dry_run ? 'planned' : 'released',
       outdated: plan.outdated,
-      changes: plan.changes,
+      changes: plan.changes.map(({ text }) => text),
       forced_off,
     },
     steps,
@@ -106,7 +107,7 @@ export async function returnToLibvirt(
   how: Return,
 ): Promise<{ readonly forced_off: boolean }> {
   const replan = () => session.signals.query(() => readPlan(session, resource, how));
-  const wasForcedOff = watchForcedOff(pathsOf(resource, session.env).log);
+  const wasForcedOff = watchForcedOff(pathsOf(resource, session.env));
   let forced_off = false;
   let plan = await replan();
   for (const stage of ['stop', 'remove', 'start'] as const) {
@@ -146,7 +147,7 @@ export async function returnToLibvirt(
     session.say(
       ...section(
         `Pacemaker no longer manages the VM. These commands create its VirtualDomain resource again.${ban}`,
-        recreationCommands(resource, plan.domain, former.command, stale),
+        recreationCommands(resource, plan.domain, former, stale),
       ),
       ...section(
         'It had these constraints:',

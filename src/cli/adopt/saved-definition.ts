@@ -13,6 +13,8 @@ const origin = v.object({
     v.object({
       /** The command that creates the resource again. */
       command: v.string(),
+      /** The arguments of that command after the resource name. Files up to release 0.8.0 have only the command. */
+      arguments: v.optional(v.array(v.string())),
       constraints: v.array(v.object({ old: v.string(), replacement: v.nullable(v.string()) })),
     }),
   ),
@@ -23,6 +25,7 @@ const origin = v.object({
   imports: v.optional(v.array(v.string()), []),
 });
 export type Origin = v.InferOutput<typeof origin>;
+export type SavedVirtualDomain = NonNullable<Origin['virtual_domain']>;
 
 export interface SavedDefinition {
   readonly origin: Origin;

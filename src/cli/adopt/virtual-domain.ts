@@ -10,9 +10,8 @@ import {
   vmResources,
   type Primitive,
 } from '../../pacemaker/resources.js';
-import type { Origin } from './saved-definition.js';
+import type { SavedVirtualDomain } from './saved-definition.js';
 import { commandLine } from './step.js';
-import { referenceTo, VIRSH, type DomainId } from './virsh.js';
 
 /**
  * The distance between two node preferences. It is above the promotion scores, so that the guest moves. The scores stay
@@ -36,7 +35,7 @@ export function exclusiveMounts(cib: Element): string[] {
     .flatMap(({ parameters }) => parameters.get('directory')?.replace(/(?<=.)\/+$/, '') ?? []);
 }
 
-export function describeVirtualDomain(cib: Element, vm: Primitive): NonNullable<Origin['virtual_domain']> {
+export function describeVirtualDomain(cib: Element, vm: Primitive): SavedVirtualDomain {
   const { id, primitive, parameters } = vm;
   const refers = (element: Element) =>
     ['rsc', 'with-rsc', 'first', 'then'].some((name) => element.attributes.get(name) === id) ||
@@ -51,13 +50,14 @@ export function describeVirtualDomain(cib: Element, vm: Primitive): NonNullable<
       replacement: `pcs constraint colocation add ${idOf(group)} with Promoted ${id}-clone`,
     });
   const meta = metaOf(vm);
-  const settings = [
+  const words = [
+    'ocf:heartbeat:VirtualDomain',
     ...wordsOf(parameters),
     ...operationsOf(vm).flat(),
     ...(meta.length > 0 ? ['meta', ...meta] : []),
   ];
-  const command = commandLine('pcs', 'resource', 'create', id, 'ocf:heartbeat:VirtualDomain', ...settings);
-  return { command, constraints };
+  const command = commandLine('pcs', 'resource', 'create', id, ...words);
+  return { command, arguments: words, constraints };
 }
 
 function wordsOf(pairs: ReadonlyMap<string, string>, omitted: readonly string[] = []): string[] {
@@ -101,45 +101,6 @@ export function describeDroppedSettings(vm: Primitive): string[] {
       operations,
       `if the guest shuts down slowly, afterwards run ${commandLine('pcs', 'resource', 'update', id, 'op', 'stop', `timeout=${timeout}`)}`,
     ),
-  ];
-}
-
-/** The parameter `config` in a saved command, as a shell word. */
-function configOf(command: string): string {
-  const word = / (config=\S+|'config=(?:'\\''|[^'])*')/.exec(command)?.[1];
-  return word?.replace('config=', '') ?? 'CONFIG_FILE';
-}
-
-/**
- * The commands that let Pacemaker manage a released guest again. It must not start the guest from an outdated copy,
- * whatever the old constraints prefer. The old config file may name a disk that has moved, or that another VM now has.
- * @param saved the command that adopt has saved. The resource may have been renamed since.
- * @param outdated the nodes that have such a copy
- */
-export function recreationCommands(
-  id: string,
-  domain: DomainId,
-  saved: string,
-  outdated: readonly string[],
-): string[] {
-  const config = configOf(saved);
-  const dump = commandLine(...VIRSH, 'dumpxml', '--inactive', '--security-info', referenceTo(domain));
-  const update = [
-    `(umask 077; ${dump} >${config})`,
-    `# Copy ${config} to each node that has its own copy of that file.`,
-  ];
-  const command = saved.replace(/^pcs resource create \S+/, () =>
-    commandLine('pcs', 'resource', 'create', id),
-  );
-  if (outdated.length === 0) return [...update, command];
-  return [
-    ...update,
-    `${command} meta is-managed=false`,
-    // pcs would replace a plain ban when the operator restores a preference for the same node.
-    ...outdated.map((node) =>
-      commandLine('pcs', 'constraint', 'location', id, 'rule', 'score=-INFINITY', '#uname', 'eq', node),
-    ),
-    commandLine('pcs', 'resource', 'manage', id),
   ];
 }
 

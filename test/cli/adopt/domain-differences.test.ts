@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { describeChanges, describeLiveOnly } from '../../../src/cli/adopt/domain-differences.js';
+import { describeLiveOnly, findChanges } from '../../../src/cli/adopt/domain-differences.js';
 import { parseXml } from '../../../src/common/xml.js';
 import { XML } from './reports.js';
 
@@ -21,7 +21,7 @@ test.each([
     ["graphics vnc changes from passwd='(hidden)' type='vnc' to passwd='(hidden)' type='vnc'"],
   ],
 ])('the changes between two definitions are named (%#)', (before, after, changes) => {
-  expect(describeChanges(parseXml(before), parseXml(after))).toEqual(changes);
+  expect(findChanges(parseXml(before), parseXml(after)).map(({ text }) => text)).toEqual(changes);
 });
 
 test.each([

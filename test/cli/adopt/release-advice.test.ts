@@ -1,12 +1,13 @@
 import { expect, test } from 'vitest';
-import { describeChanges } from '../../../src/cli/adopt/domain-differences.js';
+import { findChanges } from '../../../src/cli/adopt/domain-differences.js';
 import { describeDefinitionChanges, type DefinitionChanges } from '../../../src/cli/adopt/release-advice.js';
-import { parseXml } from '../../../src/common/xml.js';
+import { parseXml, type Element } from '../../../src/common/xml.js';
 
 const drive = (source: string) =>
   parseXml(`<domain><devices><disk>${source}<target dev='hdc'/></disk></devices></domain>`);
-const EJECTED = describeChanges(drive(''), drive("<source file='/seed.iso'/>"));
-const MEMORY = ['memory changes from 2 to 1'];
+const EJECTED = findChanges(drive(''), drive("<source file='/seed.iso'/>"));
+const memory = (size: number): Element => parseXml(`<domain><memory>${size}</memory></domain>`);
+const MEMORY = findChanges(memory(2), memory(1));
 const OPTION = 'To keep the settings of /config.xml, add --definition /config.xml';
 const EDIT = 'To keep the change that kemari media has made to hdc, edit its <source>';
 
@@ -24,4 +25,15 @@ test.each<[string, Partial<DefinitionChanges>, string[]]>([
     ...changes,
   });
   expect(lines.filter((line) => line.startsWith('To keep'))).toEqual(advice);
+});
+
+test('only a change of an interface warns about the IP addresses', () => {
+  const bridged = (bridge: string): Element =>
+    parseXml(`<domain><devices><interface><source bridge='${bridge}'/></interface></devices></domain>`);
+  const advice = (changes: DefinitionChanges['changes']): string =>
+    describeDefinitionChanges({ changes, changed_drives: [], file: undefined, alternative: undefined }).join(
+      '\n',
+    );
+  expect(advice(findChanges(bridged('br0'), bridged('br1')))).toContain('IP addresses');
+  expect(advice(MEMORY)).not.toContain('IP addresses');
 });

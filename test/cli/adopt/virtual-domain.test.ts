@@ -1,10 +1,8 @@
 import { expect, test } from 'vitest';
 import { formatSaved, parseSaved } from '../../../src/cli/adopt/saved-definition.js';
-import { commandLine } from '../../../src/cli/adopt/step.js';
 import {
   describeVirtualDomain,
   exclusiveMounts,
-  recreationCommands,
   virtualDomains,
 } from '../../../src/cli/adopt/virtual-domain.js';
 import { parseXml } from '../../../src/common/xml.js';
@@ -93,17 +91,4 @@ test("the command keeps the operations and meta attributes, but not adopt's own 
   expect(virtualDomains(cib).map((vm) => describeVirtualDomain(cib, vm).command)).toEqual([
     'pcs resource create vm1 ocf:heartbeat:VirtualDomain op stop timeout=600s op monitor interval=10s meta allow-migrate=true',
   ]);
-});
-
-test.each([
-  ['/srv/vm1.xml', '/srv/vm1.xml'],
-  ["/srv/it's a.xml", String.raw`'/srv/it'\''s a.xml'`],
-])('the config file %s is rewritten before the renamed resource is created', (config, word) => {
-  const saved = commandLine('pcs', 'resource', 'create', 'old', 'VirtualDomain', `config=${config}`, 'a=b c');
-  for (const outdated of [[], ['n2']])
-    expect(recreationCommands('web', { name: 'vm1', uuid: '' }, saved, outdated).slice(0, 3)).toEqual([
-      `(umask 077; virsh -c qemu:///system dumpxml --inactive --security-info vm1 >${word})`,
-      expect.stringContaining(`# Copy ${word} `),
-      expect.stringContaining('pcs resource create web VirtualDomain '),
-    ]);
 });
