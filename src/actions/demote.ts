@@ -15,7 +15,7 @@ import { destroyOrphanedDomains, noRunDirError, isEngineAlive } from './orphans.
 import { killHungSupervisor, ensureSupervisor } from '../supervisor/client/await-supervisor.js';
 import { restoreSettings } from './complete-settings.js';
 import { contextOf, wasStarted } from './context.js';
-import { isForced, withShutdownMode } from './shutdown-mode.js';
+import { isForced, shutdownField } from './shutdown-mode.js';
 import { readStartFailure } from '../pacemaker/workarounds/start-failure.js';
 import { withoutRejected } from './without-rejected.js';
 
@@ -70,12 +70,10 @@ async function requestDemote(
   const shutdown_ms = isForced(env)
     ? 0
     : Math.max(timeout_ms - limits.end_guest_reserve_ms, Math.floor(timeout_ms / 2));
-  await withShutdownMode(env, (mode) =>
-    askSupervisor(
-      paths.supervisor_socket,
-      { command: 'demote', timeout_ms, shutdown_ms, ...mode },
-      wait_ms ?? left,
-    ),
+  await askSupervisor(
+    paths.supervisor_socket,
+    { command: 'demote', timeout_ms, shutdown_ms, ...shutdownField(env) },
+    wait_ms ?? left,
   );
 }
 

@@ -2,11 +2,7 @@ import { existsSync } from 'node:fs';
 import { monotonic } from '../common/clock.js';
 import { actionBudget, isRunByPacemaker } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
-import {
-  initialParameters,
-  isReloadPending,
-  recordParameters,
-} from '../pacemaker/workarounds/parameter-record.js';
+import { initialParameters, recordParameters } from '../pacemaker/workarounds/parameter-record.js';
 import { toAgentError } from '../common/error.js';
 import { recordPromoted } from '../pacemaker/workarounds/stale-monitor.js';
 import { limits } from '../common/limits.js';
@@ -73,11 +69,6 @@ async function promoteInstance(env: Environment, deadline: number): Promise<numb
   await watch.end();
   if (isRunByPacemaker(env)) recordPromoted(paths.run_dir, true);
   recordParameters(paths.run_dir, env);
-  if (isReloadPending(paths.run_dir)) {
-    const { applyParameters, reloadDeadline } = await import('./reload-agent.js');
-    // The guest is already running, so a failed reload must not fail the promotion. The reload stays pending.
-    await applyParameters(paths, env, reloadDeadline(deadline - monotonic())).catch(() => undefined);
-  }
   if ((answer['promoted'] === 'cold' || wasBooted) && scripts !== '') {
     const { awaitBoot } = await import('./await-boot.js');
     await awaitBoot(paths, usable, deadline);

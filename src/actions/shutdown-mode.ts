@@ -1,4 +1,3 @@
-import { AgentError } from '../common/error.js';
 import type { Environment } from '../common/paths.js';
 import type { ShutdownMode } from '../engine/power-off.js';
 import { parameters } from '../pacemaker/parameters.js';
@@ -15,22 +14,8 @@ export function shutdownMode(env: Environment): ShutdownMode {
   return 'value' in parsed ? parsed.value : 'acpi';
 }
 
-/**
- * Sends a supervisor request that carries the shutdown mode. A supervisor of an older release rejects that field and closes the
- * connection. The request is then repeated without the field.
- */
-export async function withShutdownMode(
-  env: Environment,
-  send: (field: { shutdown_mode?: ShutdownMode }) => Promise<unknown>,
-): Promise<void> {
+/** The field of a supervisor request that selects the shutdown mode. Without it, the supervisor uses ACPI. */
+export function shutdownField(env: Environment): { readonly shutdown_mode?: ShutdownMode } {
   const shutdown_mode = shutdownMode(env);
-  if (shutdown_mode !== 'acpi') {
-    try {
-      await send({ shutdown_mode });
-      return;
-    } catch (error) {
-      if (!(error instanceof AgentError) || error.code !== 'not-running') throw error;
-    }
-  }
-  await send({});
+  return shutdown_mode === 'acpi' ? {} : { shutdown_mode };
 }

@@ -12,6 +12,7 @@ import type { Environment, ResourcePaths } from '../common/paths.js';
 import { awaitExit, isAlive, killAndWait } from '../common/process-identity.js';
 import { writeAll } from '../common/write-all.js';
 import { askSupervisor } from '../supervisor/client/client.js';
+import { recordGuestEnd } from '../state/guest-end.js';
 import { findProcesses, readProcessRecord } from '../state/process-record.js';
 import { killAll } from '../supervisor/process/kill-all.js';
 import { ensureSupervisor } from '../supervisor/client/await-supervisor.js';
@@ -21,7 +22,7 @@ import { awaitPacemaker, cancelDeferredStop, deferStop } from './deferred-stop.j
 import { demoteWithoutAction } from './demote.js';
 import { nodeOf } from './node.js';
 import { planStop, shutdownTime, type StopPlan } from './plan-stop.js';
-import { isForced, shutdownMode, withShutdownMode } from './shutdown-mode.js';
+import { isForced, shutdownField, shutdownMode } from './shutdown-mode.js';
 import { clearStartFailure } from '../pacemaker/workarounds/start-failure.js';
 import { withoutRejected } from './without-rejected.js';
 import { startStateWriter } from './offline/state-process.js';
@@ -93,9 +94,7 @@ async function stopGracefully(
     await demoteWithoutAction(lacksDemote ? 'stop' : 'early-stop', env, plan.graceful_until_ms / 2);
   const left = began + plan.graceful_until_ms - monotonic();
   const shutdown_ms = isForced(env) ? 0 : shutdownTime(plan, left);
-  await withShutdownMode(env, (mode) =>
-    askSupervisor(paths.supervisor_socket, { command: 'stop', shutdown_ms, ...mode }, left),
-  );
+  await askSupervisor(paths.supervisor_socket, { command: 'stop', shutdown_ms, ...shutdownField(env) }, left);
   const { supervisor } = await readProcessRecord(paths);
   if (supervisor)
     await awaitExit([supervisor], Math.min(limits.status_ms, began + plan.kill_at_ms - monotonic()));
@@ -119,7 +118,10 @@ async function powerOffDirectly(paths: ResourcePaths, env: Environment, deadline
   if (left < limits.shutdown_min_ms) return;
   const asked = withEngine(paths.engine_socket, async (engine) => {
     const mode = shutdownMode(env);
-    if (await askToPowerOff(engine, mode)) await hasPoweredOff(engine, mode, deadline);
+    if (!(await askToPowerOff(engine, mode))) return;
+    // The deadline may end this function before the wait does.
+    await recordGuestEnd(paths, 'forced-off');
+    if (await hasPoweredOff(engine, mode, deadline)) await recordGuestEnd(paths, 'shut-down');
   });
   await bounded('the guest shutdown', asked, left);
 }

@@ -45,7 +45,7 @@ export async function runningInstanceReport(
   );
   if (running.length === 0) return undefined;
   const reports = await readReports(resource);
-  // Release 0.1.0 publishes no report and defaults to the first port.
+  // An instance may have failed to publish its report. The first port is the default.
   return running.map(([peer]) => reports.get(peer)).find(Boolean) ?? { port: FIRST_SYNC_PORT };
 }
 

@@ -82,7 +82,7 @@ function needsOfDisk(disk: MachineSpec['disks'][number], index: number): Need[] 
   return needs;
 }
 
-/** A device store has no target name, and neither has a disk of release 0.2.0. */
+/** A device store has no target name. */
 function nameOfDisk({ name, source }: MachineSpec['disks'][number], index: number): string {
   return `guest disk ${name ?? (source.kind === 'local' ? source.path : index + 1)}`;
 }

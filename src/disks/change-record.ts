@@ -7,11 +7,7 @@ import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { parseLine } from '../common/message.js';
 
-const answer = v.object({
-  ok: v.object({ ids: v.array(v.array(v.string())), peer_lacks_support: v.boolean() }),
-});
-/** Release 0.2.0 cannot parse the request, and so does not repeat its ID. */
-const unknownRequest = v.object({ id: v.literal(0), error: v.string() });
+const answer = v.object({ ok: v.object({ ids: v.array(v.array(v.string())) }) });
 
 export interface EngineDisks {
   readonly sizes: readonly number[];
@@ -19,18 +15,10 @@ export interface EngineDisks {
   readonly ids: readonly (readonly string[])[];
 }
 
-/** @throws AgentError refused if a node runs a release without incremental backups */
+/** @throws AgentError refused if the engine reports an error or does not answer */
 export async function readChangeRecord(socket: string): Promise<EngineDisks> {
-  const reply = await request(socket, 'backups');
-  if (v.is(unknownRequest, reply)) throw unsupported('the engine on this node');
-  const { ids, peer_lacks_support } = parse(answer, reply).ok;
-  if (peer_lacks_support) throw unsupported('the secondary');
+  const { ids } = parse(answer, await request(socket, 'backups')).ok;
   return { ids, sizes: parse(v.object({ ok: v.array(v.number()) }), await request(socket, 'sizes')).ok };
-}
-
-function unsupported(who: string): AgentError {
-  const remedy = 'complete the upgrade on all nodes, or omit --incremental';
-  return new AgentError('refused', `${who} runs a release without incremental backups: ${remedy}`);
 }
 
 function parse<T extends v.GenericSchema>(schema: T, reply: unknown): v.InferOutput<T> {

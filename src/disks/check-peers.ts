@@ -11,7 +11,7 @@ const ANSWER_MS = 60_000;
 /**
  * Makes a stopped node check its replicated disks. Its published state is as old as its last probe or stop, and the
  * operator may have replaced a disk since.
- * @returns undefined if the node does not answer, as with release 0.2.0
+ * @returns undefined if the node does not answer
  */
 export async function checkPeerDisks(resource: string, peer: string): Promise<DiskCheck | undefined> {
   const attribute = attributeName('disk_check', resource);

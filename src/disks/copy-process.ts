@@ -21,7 +21,7 @@ export interface CopyJob {
   onProgress(done_bytes: number, total_bytes: number): void;
   /** The point in time follows this call. */
   beforeCapture(): Promise<void>;
-  /** @param ids the ID of each disk in the change record; empty if the engine has release 0.2.0 */
+  /** @param ids the ID of each disk in the change record */
   afterCapture(checkpoint: number | null, ids: readonly string[]): Promise<void>;
 }
 

@@ -114,15 +114,8 @@ async function adoptWhileStopped(vm: ConfiguredVm, durable: DurableState, genera
 }
 
 /** A running supervisor owns state.json. */
-async function adoptInSupervisor({ paths, node }: ConfiguredVm): Promise<void> {
-  try {
-    await askSupervisor(paths.supervisor_socket, { command: 'force-boot' }, limits.action_ms);
-  } catch (error) {
-    // A supervisor of release 0.2.0 closes the connection after an unknown request.
-    if (!(error instanceof AgentError) || !['protocol', 'not-running'].includes(error.code)) throw error;
-    const message = `the supervisor on ${node} is too old or has failed: run pcs resource restart ${paths.resource}-clone, then try again`;
-    throw new AgentError('refused', message, { cause: error });
-  }
+async function adoptInSupervisor({ paths }: ConfiguredVm): Promise<void> {
+  await askSupervisor(paths.supervisor_socket, { command: 'force-boot' }, limits.action_ms);
 }
 
 /** Replaces the fencing constraint. Unlike the node state attribute, it also applies while this node is offline. */

@@ -9,10 +9,9 @@ import { parseCib } from '../pacemaker/cib.js';
 import { idOf, vmResources } from '../pacemaker/resources.js';
 import { cib, NoAttributeError, readAttributes, tool } from '../pacemaker/tools.js';
 import { parseNodeState } from '../state/attribute.js';
-import { readSpec } from '../state/launch.js';
 import { parseClaim, readStoredClaim, type DiskClaim } from './claim.js';
 import { diskOwnedBy, type Claimant } from './decide-owner.js';
-import { collide, disksOfDomain, disksOfMachine, keyDisks, type KeyedDisk } from './disk-keys.js';
+import { collide, disksOfDomain, keyDisks, type KeyedDisk } from './disk-keys.js';
 import { readDomainOf } from './domains.js';
 
 /** The VM that wants the disks. */
@@ -102,7 +101,7 @@ async function readClaims({ resource, node: me, env }: Applicant): Promise<NodeC
 /** @param wanted the disks of the applicant. Its own attempt to boot gives it no rank */
 async function readClaimant(
   cluster: Element,
-  { resource, node, env }: Applicant,
+  { resource, node }: Applicant,
   claims: readonly NodeClaim[],
   wanted?: readonly KeyedDisk[],
 ): Promise<Claimant> {
@@ -123,11 +122,6 @@ async function readClaimant(
   const held: KeyedDisk[] = claims
     .filter((claim) => claim.is_held && parseNodeState(published.get(claim.node))?.role !== 'stopped')
     .flatMap(({ disks }) => disks);
-  // A supervisor of release 0.5.0 publishes no claim.
-  if (held.length === 0 && states.some(({ role }) => role === 'primary' || role === 'replica')) {
-    const spec = await readSpec(pathsOf(resource, env)).catch(() => undefined);
-    held.push(...(spec ? await keyDisks(disksOfMachine(spec.machine), node) : configured));
-  }
   return { ...rank, configured, held };
 }
 

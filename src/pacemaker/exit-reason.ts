@@ -10,7 +10,7 @@ export function oneLine(text: string): string {
 /** EXIT_REASON_MAX_LEN of Pacemaker's services library. */
 const EXIT_REASON_BYTES = 128;
 
-/** Ends a shortened reason if it fits. Release 0.5.0 writes the same mark. */
+/** Ends a shortened reason if it fits. */
 const OMISSION = ' ...';
 const POINTER = ' (see kemari doctor)';
 const MARKS = [OMISSION + POINTER, OMISSION];

@@ -30,15 +30,12 @@ export async function postpone(resource: string, node: string, duration_ms: numb
   });
 }
 
-/**
- * Also deletes the numbered sets with which release 0.7.0 made resources unmanaged. Succeeds if there is no postponement.
- * @throws AgentError if the update fails
- */
+/** Succeeds if there is no postponement. @throws AgentError if the update fails */
 export async function endPostponement(resource: string): Promise<void> {
-  const sets = `(//meta_attributes | //instance_attributes)[substring-after(substring-after(@id,'${PREFIX}'),'-')='${resource}']`;
+  const set = `//*[@id='${PREFIX}-${resource}']`;
   // crm_attribute changes an attribute in any set. Maintenance that the administrator has set that way must stay.
   const isTakenOver = "nvpair[@name='maintenance'][@value='true' or @value='on']";
-  const xpath = `${sets}[not(${isTakenOver})] | ${sets}[${isTakenOver}]/rule`;
+  const xpath = `${set}[not(${isTakenOver})] | ${set}[${isTakenOver}]/rule`;
   await tool(
     'cibadmin',
     ['--delete-all', '--force', '--xpath', xpath],

@@ -38,7 +38,7 @@ export async function recordDomain(paths: ResourcePaths, path: string): Promise<
 
 /**
  * Returns the names of the changed parts, such as "memory" or "parameter tracker". The name "domain XML" means that the file was edited after
- * the instance started. An instance that release 0.1.0 started has no records, so its list is empty.
+ * the instance started.
  * While the file system of the domain XML hangs, the last result for that file stays in effect.
  */
 export async function pendingChanges(paths: ResourcePaths): Promise<string[]> {

@@ -44,7 +44,7 @@ export async function recordDefinition(paths: ResourcePaths, config: string, vm:
   await writeFile(definitionFile(paths), `${JSON.stringify(record)}\n`, { mode: 0o600 });
 }
 
-/** An instance of release 0.2.0 has only engine.json. @returns undefined if the instance has stopped */
+/** A starting instance has only engine.json. @returns undefined if the instance has stopped */
 export async function readRunningDefinition(paths: ResourcePaths): Promise<RunningDefinition | undefined> {
   const [spec, definition, machine] = await Promise.all([
     readRecord(paths.spec, specRecord),

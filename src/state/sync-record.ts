@@ -19,7 +19,7 @@ export async function writeSyncRecord(paths: ResourcePaths, record: SyncRecord):
   await writeFile(fileOf(paths), `${JSON.stringify(record)}\n`, { mode: 0o600 });
 }
 
-/** Returns null if there is no record, as for an instance that release 0.1.0 started. */
+/** Returns null if there is no valid record. */
 export async function readSyncRecord(paths: ResourcePaths): Promise<SyncRecord | null> {
   const text = await readFile(fileOf(paths), 'utf8').catch(() => '');
   const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), syncRecord), text);

@@ -21,14 +21,6 @@ async function engine(reply?: object): Promise<string> {
 }
 
 test.each([
-  [
-    'the secondary runs a release without incremental backups',
-    { id: 1, ok: { ids: [[]], peer_lacks_support: true } },
-  ],
-  [
-    'the engine on this node runs a release without incremental backups',
-    { id: 0, error: 'invalid request for version 1' },
-  ],
   ['failed to read the change record: the VM has stopped', { id: 1, error: 'the VM has stopped' }],
   ['the engine did not answer', undefined],
 ])('an incremental backup is refused: %s', async (message, reply) => {

@@ -18,7 +18,7 @@ async function hostWithCopy(devices = '') {
   return { host, image, config };
 }
 
-test('a promote refuses a disk that a guest of release 0.5.0 has taken since the score was offered', async () => {
+test('a promote refuses a disk that another guest has used since the score was offered', async () => {
   const { host, image } = await hostWithCopy();
   await host.run('start');
   await host.awaitScore('5');

@@ -86,22 +86,6 @@ testWithPacemaker('the settings that the administrator makes meanwhile outlast a
   expect(postponementOf(await file.read(), 'vm1')).toBeUndefined();
 });
 
-testWithPacemaker('a postponement of release 0.7.0 is found and deleted', async () => {
-  const file = await standbyWithStorage();
-  const set = (id: string) =>
-    `<meta_attributes id="${id}" score="INFINITY"><rule id="${id}-rule" score="0"><date_expression id="${id}-end" operation="lt" end="2999-01-01T00:00:00Z"/></rule><nvpair id="${id}-is-managed" name="is-managed" value="false"/></meta_attributes>`;
-  await file.edit((xml) =>
-    xml
-      .replace(/<clone id="vm1-clone"[^>]*>/, `$&${set('kemari-postpone-vm1')}`)
-      .replace('<clone id="fs-clone">', `$&${set('kemari-postpone1-vm1')}`),
-  );
-  expect(await stops('n1')).toEqual([]);
-  expect(postponementOf(await file.read(), 'vm1')).toBe('active');
-  await endPostponement('vm1');
-  expect(await stops('n1')).toEqual(['fs', 'vm1']);
-  expect(await file.text()).not.toContain('kemari-postpone');
-});
-
 const banOfN1 = async (file: CibFile) => {
   await standby('n1', 'off');
   await file.add('constraints', preferenceXml('n1', '-INFINITY'));

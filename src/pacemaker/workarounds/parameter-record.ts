@@ -5,7 +5,7 @@
 // The monitors therefore record their values too. Only `recordInitialParameters` throws.
 //
 // Pacemaker versions: all. Observed with 2.1.5; no later release is known to differ.
-import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import type { Environment } from '../../common/paths.js';
 import { isRunByPacemaker } from '../environment.js';
 
@@ -13,8 +13,6 @@ import { isRunByPacemaker } from '../environment.js';
 const RECORD = 'parameters';
 /** The values with which the instance started, in the same format. */
 const INITIAL = 'parameters.initial';
-/** A supervisor of release 0.2.0 or earlier does not read the record. The next promote sends it the values. */
-const RELOAD_PENDING = 'reload-pending';
 
 function read(path: string): string | undefined {
   try {
@@ -53,14 +51,11 @@ export function recordParameters(run_dir: string, env: Environment): void {
   if (isRunByPacemaker(env)) writeParameters(run_dir, env);
 }
 
-/** Records the parameters. If they have changed, a reload becomes pending. */
+/** Records the parameters if they have changed. */
 export function writeParameters(run_dir: string, env: Environment): void {
-  const [current, previous] = [format(env), read(`${run_dir}/${RECORD}`)];
-  if (current === previous) return;
+  const current = format(env);
+  if (current === read(`${run_dir}/${RECORD}`)) return;
   try {
-    if (previous !== undefined) writeFileSync(`${run_dir}/${RELOAD_PENDING}`, '', { mode: 0o600 });
-    // The start action of an earlier release records nothing.
-    if (!existsSync(`${run_dir}/${INITIAL}`)) write(`${run_dir}/${INITIAL}`, previous ?? current);
     write(`${run_dir}/${RECORD}`, current);
   } catch {
     // A full /run must not fail the action. The next monitor tries again.
@@ -75,18 +70,6 @@ export function recordInitialParameters(run_dir: string, env: Environment): void
 export function initialParameters(run_dir: string): Environment | undefined {
   const record = read(`${run_dir}/${INITIAL}`);
   return record === undefined ? undefined : parse(record);
-}
-
-export function isReloadPending(run_dir: string): boolean {
-  return existsSync(`${run_dir}/${RELOAD_PENDING}`);
-}
-
-export function clearPendingReload(run_dir: string): void {
-  try {
-    rmSync(`${run_dir}/${RELOAD_PENDING}`, { force: true });
-  } catch {
-    // The next promote repeats the reload, which is harmless.
-  }
 }
 
 /** The recorded parameters, as environment variables. Empty if there is no record. */
