@@ -3,10 +3,12 @@ import { createReadStream, statSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { isForced } from '../../actions/shutdown-mode.js';
 import { planStop, shutdownTime } from '../../actions/plan-stop.js';
+import type { ResourcePaths } from '../../common/paths.js';
 import type { Element } from '../../common/xml.js';
 import { timeOf } from '../../pacemaker/fencing-settings.js';
 import { readResourceSettings } from '../../pacemaker/resource-settings.js';
 import { vmResources } from '../../pacemaker/resources.js';
+import { watchGuestEnd } from '../../state/guest-end.js';
 
 /** Pacemaker's timeout for an operation that has none. */
 const DEFAULT_TIMEOUT_MS = 20_000;
@@ -32,11 +34,18 @@ export function describeShutdownLimit(resource: string, seconds: number): string
   return `Kemari forces the guest off ${when}. To give it more time, first run: ${raise}`;
 }
 
-/**
- * Only the supervisor's log records how a guest has ended; see supervisor/operations/shut-down-guest.ts.
- * @returns a function that tells whether the guest was forced off since this call
- */
-export function watchForcedOff(log: string): () => Promise<boolean> {
+/** @returns a function that tells, once, whether the guest was forced off since this call */
+export function watchForcedOff(paths: Pick<ResourcePaths, 'run_dir' | 'log'>): () => Promise<boolean> {
+  const readEnd = watchGuestEnd(paths);
+  const searchLog = watchLog(paths.log);
+  return async () => {
+    const end = readEnd();
+    return end === undefined ? await searchLog() : end === 'forced-off';
+  };
+}
+
+/** A supervisor of release 0.8.0 reports a forced power-off only in its log. */
+function watchLog(log: string): () => Promise<boolean> {
   const sizeOf = () => statSync(log, { throwIfNoEntry: false })?.size ?? 0;
   const before = sizeOf();
   return async () => {
