@@ -1,26 +1,14 @@
-// The checks with which every start begins. The supervisor repeats them while the guest runs; see `next-boot.ts`.
-import { createHash } from 'node:crypto';
-import { access, readFile, stat, writeFile } from 'node:fs/promises';
+// The checks with which every start begins. `check-next-boot.ts` repeats them while the guest runs.
+import { access } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { AgentError, messageOf } from '../common/error.js';
-import { libraryDir, pathsOf, type Environment, type ResourcePaths } from '../common/paths.js';
-import { writeAll } from '../common/write-all.js';
-import { qemuOf } from '../config/engine-spec.js';
-import { checkHostSupport, missingForNetwork } from '../config/host-support.js';
+import { AgentError } from '../common/error.js';
+import { libraryDir, type Environment, type ResourcePaths } from '../common/paths.js';
 import { inspectConfig } from '../config/read-config.js';
 import { checkRequirements } from '../config/requirements.js';
-import { addressesOf } from '../config/sync-addresses.js';
-import { syncEndpoints } from '../config/sync-endpoints.js';
 import { requireVm, type DomainReport } from '../domain/read-domain.js';
 import type { Vm } from '../domain/vm.js';
-import { hostProbes } from '../host/probes.js';
-import { exitCode } from '../pacemaker/exit-codes.js';
-import { readParameters, type ParameterValues } from '../pacemaker/parameters.js';
-import { initialParameters, recordedParameters } from '../pacemaker/workarounds/parameter-record.js';
+import type { ParameterValues } from '../pacemaker/parameters.js';
 import { withoutReplacedMedia } from '../state/changed-media.js';
-import { readLaunch, readSpec } from '../state/launch.js';
-import { readSettingsRecord } from '../state/settings-record.js';
-import { ADDRESS_NAMES } from '../supervisor/settings/apply-settings.js';
 
 /**
  * Reads the domain XML, and checks that this node has everything that the VM needs. Changes nothing.
@@ -60,65 +48,4 @@ export async function checkInstallation(env: Environment): Promise<void> {
       });
     });
   }
-}
-
-/** `kemari check-start`: prints why the running instance could not start again with the configured parameters, if so. */
-export async function checkStartCommand(resource: string, env: Environment): Promise<number> {
-  const paths = pathsOf(resource, env);
-  const recorded = recordedParameters(paths.run_dir);
-  const parameters = Object.keys(recorded).length > 0 ? recorded : initialParameters(paths.run_dir);
-  // An instance of release 0.1.0 has no record before its first monitor.
-  if (!parameters) return exitCode.ok;
-  try {
-    const values = readParameters(parameters);
-    const { vm } = await checkStart(values, paths, env);
-    await checkAgainstInstance(vm, values, paths);
-    await checkDiskSources(vm, values, paths);
-    await checkHostOnce(vm, paths);
-    const [missing] = await missingForNetwork(vm, hostProbes());
-    if (missing !== undefined) throw new AgentError('missing-requirement', missing);
-  } catch (error) {
-    // A cluster or a resolver that does not answer says nothing about the next start.
-    if (!(error instanceof AgentError && error.code === 'unavailable')) writeAll(1, messageOf(error));
-  }
-  return exitCode.ok;
-}
-
-/** A start compares the UUID with state.json, and looks up the addresses. The instance has already tried those. */
-async function checkAgainstInstance(vm: Vm, values: ParameterValues, paths: ResourcePaths): Promise<void> {
-  const { node, vm_uuid } = await readLaunch(paths.launch);
-  if (vm.uuid !== vm_uuid)
-    throw new AgentError('bad-config', `${values.config} has another <uuid>: restore the UUID ${vm_uuid}`);
-  const { rejected = {} } = (await readSettingsRecord(paths.run_dir)) ?? {};
-  if (ADDRESS_NAMES.some((name) => name in rejected))
-    syncEndpoints(await addressesOf(values), values.sync_port, node);
-}
-
-/** Another file lacks the writes that the guest has made since it was copied. */
-async function checkDiskSources(vm: Vm, { config }: ParameterValues, paths: ResourcePaths): Promise<void> {
-  for (const { name, source, read_only } of (await readSpec(paths)).machine.disks) {
-    const next = vm.disks.find((disk) => disk.name === name)?.source;
-    if (read_only || source.kind !== 'local' || next?.kind !== 'local' || next.path === source.path) continue;
-    // A path that is gone has its own hazard.
-    const used = await stat(source.path).catch(() => undefined);
-    const named = await stat(next.path);
-    if (used && (used.dev !== named.dev || used.ino !== named.ino))
-      throw new AgentError(
-        'bad-config',
-        `${config} names ${next.path} for ${name}, but the guest writes to ${source.path}: undo the edit, and see "Move a disk to other storage" in docs/storage.md`,
-      );
-  }
-}
-
-/** A start leaves these checks to QEMU. They run QEMU too, so a pass holds until the domain or QEMU changes. */
-async function checkHostOnce(vm: Vm, { run_dir }: ResourcePaths): Promise<void> {
-  const record = join(run_dir, 'host-checked');
-  const qemu_changed_ms = vm.xen ? 0 : (await stat(qemuOf(vm))).ctimeMs;
-  const inputs = createHash('sha256')
-    .update(JSON.stringify([vm, qemu_changed_ms]))
-    .digest('hex');
-  if ((await readFile(record, 'utf8').catch(() => '')) === inputs) return;
-  await checkHostSupport(vm, hostProbes());
-  // The run directory may be full, which has its own hazard. The next check then runs QEMU again.
-  await writeFile(record, inputs, { mode: 0o600 }).catch(() => undefined);
 }

@@ -71,7 +71,7 @@ export const internalCommands: readonly Command[] = [
     summary: 'Print why the running instance of a resource could not start again',
     kind: 'internal',
     run: async (env, given) =>
-      (await import('../../actions/check-start.js')).checkStartCommand(given.arguments[0] ?? '', env),
+      (await import('../../actions/check-next-boot.js')).checkStartCommand(given.arguments[0] ?? '', env),
   },
   {
     name: 'compare-disks',
