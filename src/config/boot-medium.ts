@@ -7,36 +7,48 @@ interface Ordered {
   readonly boot_order: Optional<number>;
 }
 
-interface BootSources<Drive> {
+interface BootSources {
   readonly kernel: Optional<string>;
   readonly disks: readonly Ordered[];
-  readonly cdroms: readonly Drive[];
 }
 
-/** The first loaded drive in the boot order, unless the guest has a kernel, or its boot order also names a disk. */
-export function bootDrive<Drive extends Ordered & { readonly medium: Optional<string> }>({
-  kernel,
-  disks,
-  cdroms,
-}: BootSources<Drive>): Drive | undefined {
-  const isOrdered = ({ boot_order }: Ordered): boolean => typeof boot_order === 'number';
-  if (typeof kernel === 'string' || disks.some(isOrdered)) return undefined;
-  const loaded = cdroms.filter((drive) => isOrdered(drive) && typeof drive.medium === 'string');
-  return loaded.toSorted((one, other) => (one.boot_order ?? 0) - (other.boot_order ?? 0))[0];
+type Drive = Ordered & { readonly medium: Optional<string> };
+
+function orderOf({ boot_order }: Ordered): number {
+  return boot_order ?? Infinity;
+}
+
+/** The guest boots from the first loaded drive that precedes every disk in the boot order, unless it has a kernel. */
+function bootDrive<Loaded extends Ordered>(
+  { kernel, disks }: BootSources,
+  loaded: readonly Loaded[],
+): Loaded | undefined {
+  if (typeof kernel === 'string') return undefined;
+  const firstDisk = Math.min(...disks.map(orderOf));
+  return loaded
+    .filter((drive) => orderOf(drive) < firstDisk)
+    .toSorted((one, other) => orderOf(one) - orderOf(other))[0];
+}
+
+/** The boot drive of a domain, unless the firmware can fall back to a disk. A start requires its image. */
+export function requiredDrive<Cdrom extends Drive>(
+  vm: BootSources & { readonly cdroms: readonly Cdrom[] },
+): Cdrom | undefined {
+  if (vm.disks.some((disk) => orderOf(disk) < Infinity)) return undefined;
+  const loaded = vm.cdroms.filter(({ medium }) => typeof medium === 'string');
+  return bootDrive(vm, loaded);
 }
 
 /**
- * The drive whose medium the firmware tries before any disk. The guest may run from it, even if it has a disk.
+ * The name of the boot drive of a running guest. The guest may run from it, even if it has a disk.
  * @param loaded the names of the drives that have a medium
  */
 export function leadingDrive(
-  { kernel, disks, cdroms = [] }: Pick<MachineSpec, 'kernel' | 'disks' | 'cdroms'>,
+  machine: Pick<MachineSpec, 'kernel' | 'disks' | 'cdroms'>,
   loaded: readonly string[],
 ): string | undefined {
-  if (typeof kernel === 'string') return undefined;
-  const firstDisk = Math.min(...disks.map(({ boot_order }) => boot_order ?? Infinity));
-  return cdroms
-    .map(({ name, properties }) => ({ name, order: Number(properties['bootindex'] ?? Infinity) }))
-    .filter(({ name, order }) => name !== undefined && loaded.includes(name) && order < firstDisk)
-    .toSorted((one, other) => one.order - other.order)[0]?.name;
+  const drives = (machine.cdroms ?? [])
+    .filter(({ name }) => name !== undefined && loaded.includes(name))
+    .map(({ name, properties }) => ({ name, boot_order: Number(properties['bootindex'] ?? Infinity) }));
+  return bootDrive(machine, drives)?.name;
 }

@@ -9,7 +9,7 @@ import { installCommand } from '../host/install-hint.js';
 import { mountsOf } from '../host/mounts.js';
 import { installedEmulator, isExecutable } from '../host/qemu.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
-import { bootDrive } from './boot-medium.js';
+import { requiredDrive } from './boot-medium.js';
 import { requireJournalStaysUsable } from './journal-obstacle.js';
 import { replicatedDisks } from './replicated-disks.js';
 import { checkScripts } from './scripts.js';
@@ -91,7 +91,7 @@ async function checkEmulator(vm: Vm): Promise<void> {
 
 /** The engine leaves any other drive empty if its image is missing. */
 async function checkBootMedium(vm: Vm): Promise<void> {
-  const { name = '', medium } = bootDrive(vm) ?? {};
+  const { name = '', medium } = requiredDrive(vm) ?? {};
   if (medium === undefined) return;
   try {
     if ((await stat(medium)).isDirectory()) throw new Error('it is a directory');

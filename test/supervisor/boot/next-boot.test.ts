@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { parseXml } from '../../../src/common/xml.js';
-import { bootDrive, leadingDrive } from '../../../src/config/boot-medium.js';
+import { leadingDrive, requiredDrive } from '../../../src/config/boot-medium.js';
 import { describeMissingMedium, missingMedia } from '../../../src/monitoring/missing-media.js';
 import { disabledPredecessors } from '../../../src/monitoring/read-hazards.js';
 import { isNeverProbed } from '../../../src/pacemaker/missing-agent.js';
@@ -85,7 +85,7 @@ test('a guest needs a CD-ROM image only if it has nothing else to boot from', ()
     { medium: '/live.iso', boot_order: 2 },
   ];
   const needed = (kernel: string | undefined, boot_order: number | undefined) =>
-    bootDrive({ kernel, disks: [{ boot_order }], cdroms })?.medium;
+    requiredDrive({ kernel, disks: [{ boot_order }], cdroms })?.medium;
   expect(needed(undefined, undefined)).toBe('/live.iso');
   expect(needed(undefined, 3)).toBeUndefined();
   expect(needed('/vmlinuz', undefined)).toBeUndefined();
