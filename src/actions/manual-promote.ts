@@ -1,6 +1,8 @@
 import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { ResourcePaths } from '../common/paths.js';
+import { cloneIdOf, vmResources } from '../pacemaker/resources.js';
+import { cib } from '../pacemaker/tools.js';
 import { supervisorStatus } from '../supervisor/client/client.js';
 
 /**
@@ -17,6 +19,13 @@ export async function refuseIfPrimaryConnected({
   if (engine?.state !== 'in-sync' || !engine.peer.connected) return;
   throw new AgentError(
     'refused',
-    `${engine.peer.node ?? 'another node'} runs the guest of ${resource}: to move it, run: pcs resource move ${resource}-clone ${node ?? 'NODE'} --promoted`,
+    `${engine.peer.node ?? 'another node'} runs the guest of ${resource}: to move it, run: pcs resource move ${await findClone(resource)} ${node ?? 'NODE'} --promoted`,
   );
+}
+
+/** Returns a placeholder if the cluster does not answer or lacks the resource. */
+async function findClone(resource: string): Promise<string> {
+  const cluster = await cib().catch(() => undefined);
+  const found = cluster && vmResources(cluster).find(({ id }) => id === resource);
+  return cluster && found ? cloneIdOf(cluster, found) : 'CLONE';
 }

@@ -69,7 +69,7 @@ export async function restoreCommand(
   const [{ resource }, { node }, { time }] = [vm.paths, vm, backup];
   const text = [
     `Restored ${disks.join(', ')} of ${resource} to the state of ${time}.`,
-    `To boot the guest on ${node}, run: pcs resource enable ${resource}-clone`,
+    `To boot the guest on ${node}, run: pcs resource enable ${vm.clone}`,
   ].join('\n');
   writeAll(1, `${given.json ? JSON.stringify({ resource, node, time, disks }) : text}\n`);
   return 0;

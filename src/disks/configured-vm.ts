@@ -10,7 +10,7 @@ import type { DiskStorage } from '../domain/disk-source.js';
 import type { Vm } from '../domain/vm.js';
 import { withTexts } from '../pacemaker/parameter-texts.js';
 import { readParameters, type ParameterValues } from '../pacemaker/parameters.js';
-import { vmResources } from '../pacemaker/resources.js';
+import { cloneIdOf, vmResources } from '../pacemaker/resources.js';
 import { cib, nodeName } from '../pacemaker/tools.js';
 import { parametersInEffect } from './parameters-in-effect.js';
 
@@ -24,6 +24,8 @@ export interface NamedDisk extends DiskStorage {
 export interface ConfiguredVm {
   readonly paths: ResourcePaths;
   readonly node: string;
+  /** The ID of the resource's clone, for the commands in remedies. */
+  readonly clone: string;
   /** The environment of an OCF action on this node, with the parameter values in effect. */
   readonly env: Environment;
   readonly values: ParameterValues;
@@ -58,7 +60,8 @@ export async function readConfiguredVm(argument: string, given: Environment): Pr
   const env = withTexts(configured, await parametersInEffect(paths, configured, configuration));
   const values = readParameters(env);
   const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
-  return { paths, node, env, values, vm, disks: await namedDisks(vm, values) };
+  const clone = cloneIdOf(configuration, found);
+  return { paths, node, clone, env, values, vm, disks: await namedDisks(vm, values) };
 }
 
 async function namedDisks(vm: Vm, values: ParameterValues): Promise<NamedDisk[]> {

@@ -3,6 +3,7 @@ import type { DurableState } from '../state/durable-state.js';
 
 export interface ExportEvidence {
   readonly resource: string;
+  readonly clone: string;
   readonly me: string;
   /** An instance runs on this node. */
   readonly is_active: boolean;
@@ -16,9 +17,9 @@ export interface ExportEvidence {
 
 /** Returns why this node's TPM state may not be the guest's last one, if it may not. Pure. */
 export function whyNotNewest(evidence: ExportEvidence): string | undefined {
-  const { resource, me, durable, peers } = evidence;
+  const { resource, clone, me, durable, peers } = evidence;
   if (evidence.is_active || [...peers.values()].some((peer) => peer && peer.role !== 'stopped'))
-    return `${resource} is not stopped: run pcs resource disable ${resource}-clone --wait`;
+    return `${resource} is not stopped: run pcs resource disable ${clone} --wait`;
   if (evidence.is_inconsistent)
     return `a resync or a restore of ${resource} has not finished on ${me}: complete it, or run this on the other node`;
   if (durable?.journal !== undefined)

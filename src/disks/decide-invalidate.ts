@@ -3,6 +3,7 @@ import type { NodeState, NodeStates } from '../state/attribute.js';
 
 export interface InvalidateEvidence {
   readonly resource: string;
+  readonly clone: string;
   readonly me: string;
   /** `primary`: the guest runs here. `active`: another instance runs here. */
   readonly local: 'primary' | 'active' | 'stopped';
@@ -34,12 +35,12 @@ function hasData({ sync, role, owner }: NodeState): boolean {
  * Any other copy may be older, or its disk may have been replaced. Pure.
  */
 export function decideInvalidate(evidence: InvalidateEvidence): InvalidateDecision {
-  const { resource, me, local, peers } = evidence;
+  const { resource, clone, me, local, peers } = evidence;
   const refuse = (reason: string): InvalidateDecision => ({ kind: 'refuse', reason });
   if (local === 'primary')
     return refuse(`${me} runs the guest of ${resource} from this copy: invalidate the other node's copy`);
   if (local === 'active')
-    return refuse(`${resource} is not stopped on ${me}: run pcs resource ban ${resource}-clone ${me} --wait`);
+    return refuse(`${resource} is not stopped on ${me}: run pcs resource ban ${clone} ${me} --wait`);
   const known = [...peers].flatMap(([name, state]) => (state ? [{ name, ...state }] : []));
   const primary = known.find(({ role }) => role === 'primary');
   if (primary) return { kind: 'allow', source: primary.name };
@@ -52,7 +53,7 @@ export function decideInvalidate(evidence: InvalidateEvidence): InvalidateDecisi
   const newest = copies.find(({ name }) => flawOf(name) === undefined);
   if (newest && evidence.checks?.has(newest.name) === true && evidence.checks.get(newest.name) === undefined)
     return refuse(
-      `${newest.name} has not checked its disks: ban ${resource}-clone from ${me}, let it start on ${newest.name}, and try again`,
+      `${newest.name} has not checked its disks: ban ${clone} from ${me}, let it start on ${newest.name}, and try again`,
     );
   if (!newest && !evidence.is_blank) {
     const absent = [...peers].find(([, state]) => !state)?.[0];

@@ -7,6 +7,7 @@ import type { Manifest } from './manifest.js';
 
 export interface RestoreEvidence {
   readonly resource: string;
+  readonly clone: string;
   readonly me: string;
   readonly is_active_here: boolean;
   readonly peers: NodeStates;
@@ -31,10 +32,10 @@ export type RestoreDecision =
  * absent node is unknown, so the restore then starts a new era, as a forced boot does.
  */
 export function decideRestore(evidence: RestoreEvidence): RestoreDecision {
-  const { resource, me, peers, roles } = evidence;
+  const { resource, clone, me, peers, roles } = evidence;
   const running = (node: string): RestoreDecision => ({
     kind: 'refuse',
-    reason: `${resource} is not stopped on ${node}: run pcs resource disable ${resource}-clone --wait`,
+    reason: `${resource} is not stopped on ${node}: run pcs resource disable ${clone} --wait`,
   });
   const isStarted = (node: string) => roles.get(node) === 'unpromoted' || roles.get(node) === 'promoted';
   if (evidence.is_active_here || isStarted(me)) return running(me);
@@ -53,7 +54,7 @@ export function decideRestore(evidence: RestoreEvidence): RestoreDecision {
     (node) => !absent.includes(node) && roles.get(node) !== 'stopped',
   );
   if (unsure !== undefined) {
-    const reason = `Pacemaker has not confirmed that ${resource} is stopped on ${unsure}: run pcs resource disable ${resource}-clone --wait, and repeat the restore; if it fails again, run kemari doctor`;
+    const reason = `Pacemaker has not confirmed that ${resource} is stopped on ${unsure}: run pcs resource disable ${clone} --wait, and repeat the restore; if it fails again, run kemari doctor`;
     return { kind: 'wait', reason };
   }
   const generation = absent.length === 0 ? newest + 1 : startEra(newest, evidence.now_ms);

@@ -26,6 +26,7 @@ export async function exportTpm(vm: ConfiguredVm): Promise<Exported> {
   if (!tpm) throw new AgentError('refused', `${paths.resource} has no TPM: see <tpm> in ${vm.values.config}`);
   const refusal = whyNotNewest({
     resource: paths.resource,
+    clone: vm.clone,
     me: node,
     is_active: await isActiveHere(vm),
     is_replicated:

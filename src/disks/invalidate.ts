@@ -82,6 +82,7 @@ async function gatherEvidence(
 ): Promise<InvalidateEvidence> {
   return {
     resource: vm.paths.resource,
+    clone: vm.clone,
     me: vm.node,
     is_blank: (await inspectDiskReplicas(vm.vm, new Set(disks.map(({ name }) => name)))) === 'blank',
     peers: await peerStates(vm),

@@ -182,6 +182,7 @@ async function planClaim(vm: ConfiguredVm): Promise<Claim | { readonly reason: s
     );
   const decision = decideRestore({
     resource,
+    clone: vm.clone,
     me: node,
     is_active_here: await isActiveHere(vm),
     peers,

@@ -55,6 +55,12 @@ export function parentOf(cib: Element, primitive: Element, ...types: readonly st
     .find((one) => descendants(one, 'primitive').includes(primitive));
 }
 
+/** The ID by which pcs commands address a VM: that of its clone, or its own if it has no clone. */
+export function cloneIdOf(cib: Element, { id, primitive }: VmResource): string {
+  const clone = parentOf(cib, primitive, 'clone', 'master');
+  return clone ? idOf(clone) : id;
+}
+
 /** The agents that provide storage. A VM that leaves their group would lose its order after them. */
 const STORAGE_AGENT = /^(?:Filesystem|LVM.*|ZFS|Raid1|mdraid|iscsi|crypt)$/;
 

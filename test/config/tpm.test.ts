@@ -103,7 +103,7 @@ const peer = (text: string) => ({ peers: new Map([['n2', parseNodeState(text)]])
 
 test.each<[Partial<ExportEvidence>, string | undefined]>([
   [{}, undefined],
-  [{ is_active: true }, 'vm1 is not stopped'],
+  [{ is_active: true }, 'vm1 is not stopped: run pcs resource disable ha-vm1 --wait'],
   [peer('4:n2:solo:primary'), 'vm1 is not stopped'],
   [{ is_inconsistent: true }, 'a resync or a restore'],
   [peer('4:n2:clean:stopped'), 'n2 ran the guest last'],
@@ -112,6 +112,7 @@ test.each<[Partial<ExportEvidence>, string | undefined]>([
 ])('an export with %j gives %s', (changes, expected) => {
   const refusal = whyNotNewest({
     ...{ resource: 'vm1', me: 'n1', is_active: false, is_replicated: true, is_inconsistent: false },
+    clone: 'ha-vm1',
     durable: { generation: 3, owner: 'n1' },
     ...peer('3:n1:outdated:stopped'),
     ...changes,

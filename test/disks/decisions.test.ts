@@ -66,7 +66,14 @@ test.each<[string, Partial<InvalidateEvidence>, string | undefined | RegExp]>([
   ],
   ['a forced reinstallation', { is_blank: true, peers: peers('0:-:none:stopped'), force: true }, undefined],
 ])('invalidate: %s', (_, given, expected) => {
-  const base = { resource: 'vm1', me: 'n1', local: 'stopped', is_blank: false, force: false } as const;
+  const base = {
+    resource: 'vm1',
+    clone: 'ha-vm1',
+    me: 'n1',
+    local: 'stopped',
+    is_blank: false,
+    force: false,
+  } as const;
   const decision = decideInvalidate({ ...base, peers: peers(), inconsistent: new Set(), ...given });
   if (expected instanceof RegExp) expect(decision.kind === 'refuse' && decision.reason).toMatch(expected);
   else expect(decision).toEqual({ kind: 'allow', source: expected });
@@ -77,7 +84,7 @@ const roles = (...each: RecordedRole[]) => new Map(each.map((role, index) => [`n
 test.each<[string, Partial<RestoreEvidence>, number | RegExp]>([
   ['the peer is newest', {}, 8],
   ['the constraint is newest', { generations: [3, 9] }, 10],
-  ['a process runs here', { is_active_here: true }, /not stopped on n1/],
+  ['a process runs here', { is_active_here: true }, /not stopped on n1: .* disable ha-vm1 --wait/],
   ['the peer runs', { peers: peers('7:n2:solo:primary') }, /not stopped on n2/],
   ['the peer has started', { roles: roles('stopped', 'unpromoted') }, /^refuse: .* not stopped on n2/],
   ['the peer is starting', { roles: roles('stopped', 'unclear') }, /^wait: .* on n2/],
@@ -94,6 +101,7 @@ test.each<[string, Partial<RestoreEvidence>, number | RegExp]>([
   const decision = decideRestore({
     ...{
       resource: 'vm1',
+      clone: 'ha-vm1',
       me: 'n1',
       is_active_here: false,
       generations: [3],
