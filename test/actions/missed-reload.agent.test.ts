@@ -6,6 +6,7 @@ import { Host } from '../fixtures/host.js';
 
 const recurring = { OCF_RESKEY_CRM_meta_interval: '10000' };
 const timeout = { OCF_RESKEY_CRM_meta_timeout: '60000' };
+const WAIT = { timeout: 30_000 };
 const force = { OCF_RESKEY_force_stop: 'true' };
 
 async function commands(host: Host): Promise<string[]> {
@@ -42,15 +43,19 @@ test.each([
   ['a changed value', 'strict', 'strict', 1],
   ['no unchanged value', 'memory', 'memory', 0],
   ['no invalid value', 'never', 'memory', 0],
-])('after a promote, the engine has received %s', async (_, value, flush, changes) => {
+])('after a promote, the engine receives %s', async (_, value, flush, changes) => {
   const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
   await host.run('start', { OCF_RESKEY_flush: 'memory' });
   await host.awaitState('protected', 2);
   await host.awaitScore('1000');
   await host.run('monitor', { ...recurring, OCF_RESKEY_flush: 'memory' });
   expect(await host.run('promote', { OCF_RESKEY_flush: value })).toMatchObject({ code: 0 });
+  await expect
+    .poll(async (): Promise<unknown> => JSON.parse(await readFile(host.paths.spec, 'utf8')), WAIT)
+    .toMatchObject({ tuning: { flush } });
+  // A reload waits until the supervisor has examined the value.
+  await host.run('reload-agent', { OCF_RESKEY_flush: value });
   expect((await commands(host)).filter((name) => name === 'configure')).toHaveLength(changes);
-  expect(JSON.parse(await readFile(host.paths.spec, 'utf8'))).toMatchObject({ tuning: { flush } });
 });
 
 test('a secondary applies a value that only the monitor received', async () => {
