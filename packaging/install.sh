@@ -43,8 +43,6 @@ doc=/usr/share/doc/kemari
 man=/usr/share/man
 dtd=resource-agent.dtd
 native=(kemari-engine libkemari_qemu.so)
-# A running engine of protocol 11 loads this file by path, so an installation must leave it in place.
-legacy_preload=libkemari_preload.so
 xen_library=libkemari_xen.so
 xen_order=/usr/lib/systemd/system/pacemaker.service.d/kemari-xen.conf
 stop_hook=/usr/lib/systemd/system/pacemaker.service.d/kemari.conf
@@ -67,7 +65,7 @@ reload_units() {
 
 if [[ $uninstall == yes ]]; then
   rm -f "$destdir"{"$command","$agent","$logrotate","$completion","$witness_unit","$stop_hook","$xen_order","$lib/$xen_library"}
-  for file in kemari libvirt-server "${native[@]}" "${bundles[@]}" "$dtd" "$legacy_preload"; do rm -f "$destdir$lib/$file"; done
+  for file in kemari libvirt-server "${native[@]}" "${bundles[@]}" "$dtd"; do rm -f "$destdir$lib/$file"; done
   for page in "${pages[@]}"; do rm -f "$destdir$man/man${page##*.}/$page"; done
   rm -rf "${destdir}${doc:?}" "${destdir}${data:?}"
   for folder in "$lib" "${agent%/*}" "${stop_hook%/*}"; do

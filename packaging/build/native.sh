@@ -11,7 +11,7 @@ fi
 (cd native && cargo build --release --locked --workspace)
 target=$(cd native && realpath "${CARGO_TARGET_DIR:-target}")
 mkdir -p dist
-# The installed library has another name; see legacy_preload in install.sh.
+# The installed library has another name than the built one.
 declare -A built=([kemari-engine]=kemari-engine [libkemari_qemu.so]=libkemari_preload.so)
 for file in "${!built[@]}"; do
   # Renamed into place, so that an engine that is running keeps its file.

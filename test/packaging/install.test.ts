@@ -11,7 +11,7 @@ import {
   symlink,
   writeFile,
 } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
@@ -85,17 +85,6 @@ test('the library for Xen is installed and uninstalled with the unit ordering', 
   ]);
   await execa('bash', [install, '--uninstall', '--destdir', destdir]);
   expect(await installed()).toBe('');
-});
-
-test('an installation keeps the preload library that an old engine loads', async () => {
-  const { install, destdir } = await built([...FILES, ...PAGES]);
-  const legacy = join(destdir, 'usr/lib/kemari/libkemari_preload.so');
-  await mkdir(dirname(legacy), { recursive: true });
-  await writeFile(legacy, 'protocol 11');
-  await execa('bash', [install, '--destdir', destdir]);
-  expect(await readFile(legacy, 'utf8')).toBe('protocol 11');
-  await execa('bash', [install, '--uninstall', '--destdir', destdir]);
-  expect((await execa('find', [destdir, '-not', '-type', 'd'])).stdout).toBe('');
 });
 
 test('--node installs a launcher that needs no PATH to Node.js, whatever its name', async () => {
