@@ -46,6 +46,7 @@ export const reasonCodes = [
   'need-missing',
   'ram-mismatch',
   'replica-unreadable',
+  // Only a supervisor of release 0.8.0 sets this one.
   'hyperv-clock',
   'bitmap-lost',
   'peer-unreported',
@@ -92,15 +93,7 @@ export function parseCause(value = ''): Cause | undefined {
   return v.parse(optionalCause, { code, node });
 }
 
-/**
- * Release 0.4.0 publishes no reason code, and these are its fixed messages. Its network attribute cannot replace them,
- * because it does not show whether the node also fails to write state.json.
- */
-const NETWORK_REASONS_0_4_0 =
-  /^the guest would be unreachable|must stay up for a while before the guest moves here$/;
-
 /** Whether a secondary reports the guest's network as its problem. */
-export function isReplicaNetworkProblem(problem: Problem): boolean {
-  if (!problem.cause) return NETWORK_REASONS_0_4_0.test(problem.reason);
-  return problem.cause.code === 'network-missing' || problem.cause.code === 'network-recovering';
+export function isReplicaNetworkProblem(cause: Cause | undefined): boolean {
+  return cause?.code === 'network-missing' || cause?.code === 'network-recovering';
 }

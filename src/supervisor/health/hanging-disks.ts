@@ -35,7 +35,7 @@ async function readyPeer({ launch, cluster }: ReadingParts): Promise<string | un
     const condition = parseCondition((await cluster.attribute('protection')).get(node));
     if (condition?.name !== 'unready') continue;
     const cause = parseCause((await cluster.attribute('cause')).get(node));
-    if (isReplicaNetworkProblem({ reason: condition.reason ?? '', cause })) return node;
+    if (isReplicaNetworkProblem(cause)) return node;
   }
   return undefined;
 }
