@@ -36,7 +36,6 @@ impl State {
             && self.is_idle(node)
             && self.has_protection()
             && self.reaches_witness(node)
-            && !host.is_downgraded
             && (host.record.is_none() || host.is_at(Stage::Released))
     }
 

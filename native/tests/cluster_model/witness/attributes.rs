@@ -89,7 +89,7 @@ impl Pair {
                     stage: record.stage,
                     names_reader: record.stage == Stage::Offered && record.is_same_peer,
                 });
-                let is_changed = !host.is_downgraded && host.records.write(published);
+                let is_changed = host.records.write(published);
                 if is_changed
                     && (host.is_at(Stage::Offered) || host.is_at(Stage::Bound))
                     && self.has_guard(Guard::NodeStateIsPublishedFirst)

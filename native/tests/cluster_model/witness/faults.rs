@@ -42,8 +42,6 @@ pub enum Fault {
     SwitchOver,
     /// The sync link fails during a switchover.
     InterruptSwitchover,
-    /// A supervisor of release 0.3.0 replaces the current one.
-    Downgrade,
 }
 
 pub const WITNESS_FAULTS: &[Fault] = &[
@@ -78,19 +76,11 @@ pub const ALL_FAULTS: &[Fault] = &[
     Fault::StopSecondary,
     Fault::SwitchOver,
     Fault::InterruptSwitchover,
-    Fault::Downgrade,
 ];
 
 impl Pair {
     pub(super) fn faults(&self, state: &State, actions: &mut Vec<Action>) {
-        let is_unnoticed = |node: Node| {
-            let peer = &state.hosts[other(node)];
-            state.hosts[node].is_downgraded
-                && (peer.is_at(Stage::Bound) || peer.is_at(Stage::Armed))
-        };
-        if state.faults == self.faults_max
-            || (NODES.into_iter().any(is_unnoticed) && self.has_guard(Guard::DowngradeIsNoticed))
-        {
+        if state.faults == self.faults_max {
             return;
         }
         let next = usize::from(state.faults);
@@ -163,11 +153,6 @@ impl Pair {
             Fault::InterruptSwitchover => {
                 state.switch_over(node, Role::Offered)?;
                 state.disconnect();
-            }
-            Fault::Downgrade => {
-                require(state.has_protection() && state.are_together())?;
-                require(state.links == Links::WORKING && NODES.iter().all(|&n| state.is_idle(n)))?;
-                (state.hosts[node].is_downgraded, state.hosts[node].record) = (true, None);
             }
         }
         require(*state != before)?;

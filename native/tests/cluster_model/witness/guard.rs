@@ -73,6 +73,4 @@ pub enum Guard {
     NodeStateReleases,
     /// A primary is released if another engine instance has acknowledged a new replica.
     NewEngineReleases,
-    /// No fault follows a downgrade to 0.3.0 until the other node has retired its ticket.
-    DowngradeIsNoticed,
 }

@@ -10,7 +10,6 @@
 //! - A node that had contact with the witness before a revert detects the revert at its next contact.
 //! - The links that a fault has cut return at the same time, except after `Fault::IsolateUnevenly`.
 //! - The quorum device decides a tie for the grant's holder. `../topology/` checks the rules that ensure this.
-//! - No fault follows a downgrade to 0.3.0 until the other node has retired its ticket.
 
 mod action;
 mod arming;

@@ -42,8 +42,7 @@ pub fn is_settled(state: &State) -> bool {
 
 /// The guest is protected again, and the pair is armed if it can be.
 pub fn is_recovered(state: &State) -> bool {
-    let may_arm = state.has_witness && !any_node(|node| state.hosts[node].is_downgraded);
-    has_service(state) && state.has_protection() && (!may_arm || is_armed(state))
+    has_service(state) && state.has_protection() && (!state.has_witness || is_armed(state))
 }
 
 fn is_armed(state: &State) -> bool {
@@ -60,7 +59,6 @@ fn is_peer_bound(pair: &Pair, state: &State) -> bool {
         pair.has_early_right(state, node)
             && state.may_get_grant(node)
             && (peer.role.has_copy() && peer.generation == host.generation)
-            && !peer.is_downgraded
             && ticket(peer) != ticket(host)
     })
 }

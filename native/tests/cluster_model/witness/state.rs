@@ -116,8 +116,6 @@ pub struct Host {
     /// The sync link has reconnected since `step` began.
     pub is_step_obsolete: bool,
     pub has_supervisor: bool,
-    /// The supervisor is of release 0.3.0, which knows no record.
-    pub is_downgraded: bool,
     pub is_fenced: bool,
     pub is_to_be_fenced: bool,
     pub node_states: History<NodeState>,
@@ -142,7 +140,6 @@ impl Host {
             step: Step::Idle,
             is_step_obsolete: false,
             has_supervisor: true,
-            is_downgraded: false,
             is_fenced: false,
             is_to_be_fenced: false,
             node_states: History::EMPTY,

@@ -202,9 +202,3 @@ fn new_engine_must_release_the_primary() {
     let pair = in_order(&[Fault::CrashEngine]);
     assert_needed_to_reach(&[Guard::NewEngineReleases], pair, is_recovered);
 }
-
-#[test]
-fn downgrade_must_be_noticed_before_the_next_fault() {
-    let pair = in_order(&[Fault::Downgrade, Fault::HangNode, Fault::CrashNode]);
-    assert_needed(&[Guard::DowngradeIsNoticed], pair, NO_ROLLBACK);
-}
