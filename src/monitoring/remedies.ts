@@ -32,7 +32,9 @@ const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string, clo
     `give the primary and ${node} the same sync key file, with the owner root and the mode 600; the engine retries automatically`,
   'transport-differs': (node, resource) =>
     `run kemari status ${resource} on the primary and on ${node}, and correct the parameter that it shows as rejected`,
-  'release-differs': (node) => `install the primary's release of Kemari on ${node}: see docs/upgrading.md`,
+  // `node` is the secondary, but either node may have the older release. Release 0.8.0 replicates with both.
+  'release-differs': (node, resource) =>
+    `if a node runs a release before 0.8.0, install 0.8.0 on ${node} and upgrade the old node to 0.8.0 first, or disable ${resource} during the upgrade; otherwise install the primary's release of Kemari on ${node}: see docs/upgrading.md`,
   'cpu-differs': (node, resource) =>
     `undo the change of the CPU, the microcode or the kernel on ${node}; or name a CPU model that both nodes have in the domain XML on every node, and reboot the guest with: pcs resource disable ${resource} --wait && pcs resource enable ${resource}`,
   'medium-differs': (_, resource) =>

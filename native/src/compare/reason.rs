@@ -26,8 +26,6 @@ pub enum Reason {
     Memory,
     /// The secondary has another `sync_mode`.
     PeerMode,
-    /// The secondary runs a release without compare mode.
-    PeerRelease,
     /// The guest's hardware or the hypervisor cannot have a follower.
     Unsupported,
 }

@@ -28,10 +28,7 @@ use crate::spec::{DriveChange, Machine, Spec};
 use crate::support::clock::HostClock;
 use crate::support::wake::Wake;
 use crate::sys::{bridge, memory};
-use crate::wire::{Fingerprint, negotiate};
-
-/// The first protocol version in which a primary sends its definition.
-const DEFINITION_PROTOCOL: u16 = 12;
+use crate::wire::Fingerprint;
 
 /// Most CPUs belong to the guests.
 const CPUS_PER_WORKER: usize = 4;
@@ -135,9 +132,6 @@ impl<G: HostedVm> Ports for Host<G> {
         mut caller: PeerCaller<Self>,
         own: &Fingerprint,
     ) -> Adoption<PeerCaller<Self>> {
-        if !negotiate(&caller.hello).is_ok_and(|protocol| protocol >= DEFINITION_PROTOCOL) {
-            return Adoption::Unchanged(caller, None);
-        }
         let Some(fetched) = caller.definition.take() else {
             self.fetcher.start(caller, self.definitions.clone());
             return Adoption::Fetching;

@@ -26,7 +26,7 @@ use self::send_limits::Limited;
 use crate::limits::HEARTBEAT;
 use crate::support::clock::Clock;
 use crate::sys::tcp_info::TcpInfo;
-use crate::wire::limits::{HEADER_BYTES, PROTOCOL_MIN};
+use crate::wire::limits::HEADER_BYTES;
 use crate::wire::{
     ControlKind, Encoder, Filled, FrameError, FrameReader, Outgoing, Progress, Refuse, SendState,
 };
@@ -189,14 +189,6 @@ impl<T: Transport> Link<T> {
             heartbeat,
             limits: SendLimits::default(),
         }
-        .with_protocol(PROTOCOL_MIN)
-    }
-
-    /// Sets the protocol version from `Welcome`.
-    #[must_use]
-    pub fn with_protocol(mut self, protocol: u16) -> Self {
-        self.direction.set_protocol(protocol);
-        self
     }
 
     /// See [`Transport::allow_sender_thread`].
@@ -207,11 +199,6 @@ impl<T: Transport> Link<T> {
     /// Returns false if the transport cannot wait for data. See [`Transport::wait_readable`].
     pub fn wait_readable(&mut self, timeout: Duration) -> bool {
         self.transport.wait_readable(timeout).is_ok()
-    }
-
-    /// The negotiated protocol version. The peer understands no frame of a later version.
-    pub fn protocol(&self) -> u16 {
-        self.direction.protocol()
     }
 
     /// Returns an encoder for the send queue.

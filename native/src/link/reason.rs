@@ -79,6 +79,7 @@ fn of_refusal(code: RefuseCode) -> Option<ReasonCode> {
         RefuseCode::Storage => ReasonCode::StorageDiffers,
         RefuseCode::Role | RefuseCode::Generation | RefuseCode::Busy => ReasonCode::PeerKeepsState,
         RefuseCode::Memory => ReasonCode::PeerMemory,
+        RefuseCode::UnreadableDisk => ReasonCode::DiskFailing,
         RefuseCode::BadHello | RefuseCode::Other => return None,
     })
 }
@@ -103,6 +104,7 @@ mod tests {
             (RefuseCode::Resource, Some(ReasonCode::WrongPeer)),
             (RefuseCode::Generation, Some(ReasonCode::PeerKeepsState)),
             (RefuseCode::Memory, Some(ReasonCode::PeerMemory)),
+            (RefuseCode::UnreadableDisk, Some(ReasonCode::DiskFailing)),
             (RefuseCode::Other, None),
         ] {
             let message = "stores of the disks".to_owned();

@@ -1,4 +1,4 @@
-//! Transfers the running guest's definition during the handshake. Requires protocol version 12.
+//! Transfers the running guest's definition during the handshake.
 //!
 //! ```text
 //!  primary                                secondary

@@ -223,6 +223,21 @@ mod tests {
     }
 
     #[test]
+    fn a_primary_before_release_0_8_0_cannot_discard_or_fill_a_replica() {
+        for protocol_max in [None, Some(12), Some(15)] {
+            let old = Hello {
+                protocol: 11,
+                protocol_max,
+                ..hello(5, 7)
+            };
+            for state in [ReplicaState::Empty, ReplicaState::InSync] {
+                let decision = decide(&replica(state, 4, 7), &old);
+                assert_eq!(decision, Err(RefuseCode::Protocol), "{protocol_max:?}");
+            }
+        }
+    }
+
+    #[test]
     fn identity_is_checked_before_the_generation() {
         let ours = replica(ReplicaState::InSync, 1, 7);
         let stranger = |change: fn(&mut Hello)| {

@@ -7,8 +7,7 @@
 //! ```
 //! An entry of kind 6 has one item for each block of 4 KiB: a [`Reference`], or the source `0xffffffff` and the block.
 //!
-//! The encoder splits long data and zero ranges into several entries. Before protocol version 13, it sends a discard as
-//! kind 3.
+//! The encoder splits long data and zero ranges into several entries.
 
 use std::ops::Range;
 
@@ -30,8 +29,6 @@ const UNMAPPED: u8 = 3;
 const FLUSH: u8 = 4;
 const DISCARD: u8 = 5;
 const REFERENCES: u8 = 6;
-/// The first protocol version that has [`DISCARD`].
-const DISCARD_PROTOCOL: u16 = 13;
 
 /// An invalid `DiskWrites` payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -103,11 +100,11 @@ impl EncodedEntry {
     }
 }
 
-/// Encodes `writes` for version `protocol` and calls `send` with the entries of each payload.
+/// Encodes `writes` and calls `send` with the entries of each payload.
 ///
 /// # Panics
 /// If the guest has more than 256 disks.
-pub(super) fn encode(writes: &Writes, protocol: u16, mut send: impl FnMut(&mut [EncodedEntry])) {
+pub(super) fn encode(writes: &Writes, mut send: impl FnMut(&mut [EncodedEntry])) {
     let (mut payload, mut payload_bytes) = (Vec::new(), 0);
     let mut entry = |kind, disk: usize, range: Range<u64>, data: Bytes| {
         if payload_bytes + ENTRY_BYTES + data.len() > DISK_WRITES_PER_FRAME {
@@ -140,7 +137,7 @@ pub(super) fn encode(writes: &Writes, protocol: u16, mut send: impl FnMut(&mut [
                     }
                     Content::Zeroes { .. } | Content::Discarded => {
                         let kind = match content {
-                            Content::Discarded if protocol >= DISCARD_PROTOCOL => DISCARD,
+                            Content::Discarded => DISCARD,
                             Content::Zeroes { unmap: false } => ZEROES,
                             _ => UNMAPPED,
                         };
@@ -166,7 +163,7 @@ pub(super) fn encode(writes: &Writes, protocol: u16, mut send: impl FnMut(&mut [
 /// Like [`encode`], but passes each payload as the receiver sees it.
 #[cfg(test)]
 pub(crate) fn encode_contiguous(writes: &Writes, mut send: impl FnMut(&[u8])) {
-    encode(writes, super::limits::PROTOCOL_MAX, |entries| {
+    encode(writes, |entries| {
         let parts: Vec<&[u8]> = entries.iter().flat_map(EncodedEntry::parts).collect();
         send(&parts.concat());
     });
@@ -347,23 +344,6 @@ mod tests {
         fn random_input_does_not_panic(payload in prop::collection::vec(0..6u8, 0..200)) {
             let mut writes = Writes::new(DISKS.len());
             let _ = decode(&payload, &DISKS, &mut writes);
-        }
-    }
-
-    #[test]
-    fn older_peer_receives_a_discard_as_zeroes() {
-        let mut writes = Writes::new(1);
-        writes.put(0, 512..1024, Content::Discarded);
-        for (protocol, wanted) in [
-            (12, Content::Zeroes { unmap: true }),
-            (13, Content::Discarded),
-        ] {
-            let mut back = Writes::new(1);
-            encode(&writes, protocol, |entries| {
-                decode(&entries[0].header, &[4096], &mut back).expect("well-formed");
-            });
-            let found = back.segments()[0].disks[0].written.iter().next();
-            assert_eq!(found, Some((512..1024, &wanted)));
         }
     }
 

@@ -16,8 +16,8 @@ pub struct Fingerprint {
     pub values: BTreeMap<String, String>,
     /// Set-valued properties. A mismatch message lists the elements that only one node has.
     pub sets: BTreeMap<String, BTreeSet<String>>,
-    /// Properties that are compared only if both nodes report them. New properties belong here, because a protocol 11
-    /// secondary requires equal `values` and `sets`.
+    /// Properties that are compared only if both nodes report them. New properties belong here, because the previous
+    /// release compares `values` and `sets` even if only one node reports them.
     #[serde(default)]
     pub extended: BTreeMap<String, String>,
 }

@@ -40,16 +40,14 @@ const CONTROLS: [ControlKind; 20] = [
     ControlKind::Call,
 ];
 
-/// The control frames that protocol version 12 added.
-const CONTROLS_12: &[ControlKind] = &[
+const TRANSFER_CONTROLS: &[ControlKind] = &[
     ControlKind::DefinitionRequest,
     ControlKind::Definition,
     ControlKind::BootFileRequest,
     ControlKind::BootFile,
 ];
 
-/// The control frames that protocol version 13 added.
-const CONTROLS_13: &[ControlKind] = &[
+const DRIVE_AND_COMPARE_CONTROLS: &[ControlKind] = &[
     ControlKind::DriveChange,
     ControlKind::DriveChangeResult,
     ControlKind::DriveChangeCommit,
@@ -130,20 +128,17 @@ fn connection() -> Vec<u8> {
     encoder.commit();
     wire.extend(written(&mut outgoing, &body));
     wire.extend(acknowledgement(&wire, &mut direction));
-    // Later protocol versions only append frames.
     let mut encoder = direction.encoder(&mut outgoing);
-    for &kind in CONTROLS_12 {
+    for &kind in TRANSFER_CONTROLS {
         encoder.control(kind, 0, 0, b"contents");
     }
-    // Version 13.
     let mut discard = Writes::new(DISKS.len());
     discard.put(1, 4096..8192, crate::disk::Content::Discarded);
     encoder.disk_copy(7, &discard);
     encoder.disk_changes(7, &changes());
-    for &kind in CONTROLS_13 {
+    for &kind in DRIVE_AND_COMPARE_CONTROLS {
         encoder.control(kind, 7, 1, b"contents");
     }
-    // Version 14.
     encoder.control(ControlKind::Addresses, 7, 1, b"contents");
     encoder.control(
         ControlKind::ScrubRequest,
@@ -152,17 +147,15 @@ fn connection() -> Vec<u8> {
         &scrub::encode_request(&(5..7)),
     );
     encoder.control(ControlKind::ScrubDigests, 7, 0, &scrub::digest(first));
-    add_version_15(&mut encoder, first, &opening);
-    // Version 16.
-    let mut with_points = marked();
-    with_points.copy.points = Some(SyncPoints { own: 8, common: 6 });
-    encoder.disk_marks(7, &with_points);
+    add_references(&mut encoder, first, &opening);
+    encoder.disk_marks(7, &marked());
     encoder.control(ControlKind::SyncPoint, 7, 9, &[1]);
+    // A later protocol version appends its frames here.
     wire.extend(written(&mut outgoing, &[]));
     wire
 }
 
-fn add_version_15(
+fn add_references(
     encoder: &mut Encoder<'_>,
     first: &[u8; PAGE_BYTES],
     opening: &TransactionHeader,
@@ -206,7 +199,7 @@ fn marked() -> ReplicaBitmap {
         copy: Identity {
             disk: 1,
             id: Uuid::from_u128(5),
-            points: None,
+            points: SyncPoints { own: 8, common: 6 },
         },
         marks: vec![9; 3],
     }
@@ -315,13 +308,13 @@ fn golden_frames_cover_every_kind() {
 }
 
 #[test]
-fn version_table_lists_every_version() {
+fn version_table_lists_every_supported_version() {
     let rows = include_str!("mod.rs").lines().filter_map(|line| {
         let (version, changed) = line.strip_prefix("//! | ")?.split_once(" | ")?;
         assert!(changed.len() > " |".len(), "{line}");
         version.parse().ok()
     });
     let written: Vec<u16> = rows.collect();
-    let versions: Vec<u16> = (1..=PROTOCOL_MAX).collect();
+    let versions: Vec<u16> = (PROTOCOL_MIN..=PROTOCOL_MAX).collect();
     assert_eq!(written, versions, "the table in wire/mod.rs");
 }

@@ -68,7 +68,7 @@ pub struct Hello {
     /// Release of the primary's kernel.
     #[serde(default)]
     pub kernel: Option<String>,
-    /// The guest's host-dependent CPU properties. Older releases omit them.
+    /// The guest's host-dependent CPU properties, if the hypervisor reports them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cpu: Option<CpuProperties>,
 }
@@ -77,7 +77,6 @@ pub struct Hello {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Welcome {
     /// The protocol version of the connection.
-    #[serde(default = "unnegotiated")]
     pub protocol: u16,
     /// The secondary's node name.
     pub node: String,
@@ -85,18 +84,13 @@ pub struct Welcome {
     pub engine_id: Uuid,
     /// The replica that it holds, if it is complete.
     pub replica: Option<ReplicaHeld>,
-    /// The checkpoint that its RAM holds, even if that replica is outdated. Releases up to 0.4.0 omit and ignore it.
+    /// The checkpoint that its RAM holds, even if that replica is outdated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base: Option<ReplicaHeld>,
     /// Release of the secondary's kernel. A primary reverses roles only if it has the same release. The secondary omits the
-    /// release if the QEMU builds differ, which prevents the role reversal in every protocol version.
+    /// release if the QEMU builds differ, which prevents the role reversal.
     #[serde(default)]
     pub kernel: Option<String>,
-}
-
-/// The protocol version of a secondary that does not negotiate.
-fn unnegotiated() -> u16 {
-    11
 }
 
 /// The identity of a replica.
@@ -124,7 +118,7 @@ pub struct Refuse {
 pub struct TrialResult {
     /// Why the secondary failed to restore the guest, or `None` on success.
     pub failure: Option<String>,
-    /// The reason code of the failure, if it has one. Releases up to 0.4.0 omit and ignore it.
+    /// The reason code of the failure, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<ReasonCode>,
 }
@@ -145,11 +139,11 @@ pub enum RefuseCode {
     Guest,
     /// The machine fingerprints differ.
     Fingerprint,
-    /// The fingerprints name different shared storage. Releases up to 0.4.0 send `Fingerprint` instead.
+    /// The fingerprints name different shared storage.
     Storage,
-    /// The secondary cannot provide the guest's CPU. Releases up to 0.7.0 send `Fingerprint` instead.
+    /// The secondary cannot provide the guest's CPU.
     Cpu,
-    /// The fingerprints name different CD-ROM images. Releases up to 0.7.0 send `Fingerprint` instead.
+    /// The fingerprints name different CD-ROM images.
     Medium,
     /// This engine is not a secondary.
     Role,
@@ -159,6 +153,8 @@ pub enum RefuseCode {
     Busy,
     /// The last transaction did not fit in the secondary's memory.
     Memory,
+    /// The secondary has failed to read a disk, and needs a resync. Release 0.8.0 decodes this as `Other`.
+    UnreadableDisk,
     /// A code that this version does not know.
     #[serde(other)]
     Other,
@@ -275,6 +271,7 @@ fn bounded(payload: &'static str, found: usize) -> Result<(), HelloError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::wire::{NoCommonVersion, negotiate};
 
     fn hello() -> Hello {
         Hello {
@@ -369,17 +366,14 @@ mod tests {
     }
 
     #[test]
-    fn protocol_11_payloads_are_accepted() {
+    fn hello_without_a_version_range_is_read_so_that_the_refusal_names_the_release() {
         let id = Uuid::nil();
         let hello = format!(
             r#"{{"protocol":11,"resource":"vm1","vm_uuid":"{id}","node":"n1","engine_id":"{id}","engine_version":"0.1.0",
             "role":"primary","generation":1,"acked_epoch":0,"fingerprint":{{"values":{{}},"sets":{{}}}},"kernel":"6.1"}}"#
         );
         let hello = Hello::from_payload(hello.as_bytes()).expect("valid");
-        assert_eq!(crate::wire::negotiate(&hello), Ok(11));
-        let welcome = format!(r#"{{"node":"n2","engine_id":"{id}","replica":null}}"#);
-        let welcome = Welcome::from_payload(welcome.as_bytes()).expect("valid");
-        assert_eq!(welcome.protocol, 11);
+        assert_eq!(negotiate(&hello), Err(NoCommonVersion::OldPrimary));
     }
 
     #[test]

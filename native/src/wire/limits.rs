@@ -3,20 +3,9 @@
 /// The version in every frame header. It does not depend on the negotiated protocol version.
 pub const FRAME_VERSION: u16 = 11;
 /// The oldest protocol version that this engine supports. It must not exceed the previous release's [`PROTOCOL_MAX`].
-pub const PROTOCOL_MIN: u16 = 11;
-/// The oldest protocol version for a guest with a TPM. An older engine could not run that guest.
-pub const PROTOCOL_TPM: u16 = 13;
-/// The oldest protocol version that has compare mode.
-pub const PROTOCOL_COMPARE: u16 = 13;
-/// The oldest protocol version that has the scrub.
-pub const PROTOCOL_SCRUB: u16 = 14;
-/// The oldest protocol version in which a transaction may have several `Deltas` frames, also between its `Pages` frames.
-pub const PROTOCOL_BATCHES: u16 = 14;
-/// The oldest protocol version that has references.
-pub const PROTOCOL_REFERENCES: u16 = 15;
-/// The protocol version that added sync points.
-pub const PROTOCOL_SYNC_POINTS: u16 = 16;
-
+pub const PROTOCOL_MIN: u16 = 16;
+/// The first release that supports [`PROTOCOL_MIN`].
+pub const OLDEST_PEER_RELEASE: &str = "0.8.0";
 /// The newest protocol version that this engine supports.
 pub const PROTOCOL_MAX: u16 = 16;
 

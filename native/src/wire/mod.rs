@@ -73,22 +73,7 @@
 //!
 //! | version | changed |
 //! |---|---|
-//! | 1 | initial version |
-//! | 2 | `Deltas` |
-//! | 3 | fingerprint values and sets in `Hello`; `DeviceDelta`; compression; `Cancel` (11) removed: only a disconnect aborts a transaction |
-//! | 4 | TLS before the first frame; `Call`, `Challenge` and a session in every header; `Heartbeat`; `TrialState`, `Trial`, `TrialResult` |
-//! | 5 | `Begin` carries the capture time and the guest's clock lag |
-//! | 6 | every packet in `Outputs` and `Input` begins with the number of its interface |
-//! | 7 | a `virtio_net_hdr` follows that number; `Begin` carries the power-off flag; `Heartbeat` carries the epoch that the secondary is applying |
-//! | 8 | `DiskWrites` |
-//! | 9 | `Prepare`, `Prepared` and the `Handover` payload, for role reversal |
-//! | 10 | `Prepare` carries the new generation |
-//! | 11 | `DiskMarks`, `DiskBegin`, `DiskCopy`, `DiskCopied`, `DiskStored` |
-//! | 12 | version negotiation; only the guest-visible part of the fingerprint must match; `DefinitionRequest`, `Definition`, `BootFileRequest`, `BootFile` (`link/transfer.rs`) |
-//! | 13 | discard entries in `DiskWrites`; `DriveChange`, `DriveChangeResult`, `DriveChangeCommit`, `DriveChangeCancel` (`role/primary/drive_change.rs`); `DiskChanges` (`disk/changes/record.rs`); `Follow`, `Candidate`, `Matched`, `Unmatched` (`compare.rs`); the machine may have a TPM |
-//! | 14 | `Addresses` (`addresses.rs`); `ScrubRequest`, `ScrubDigests` (`scrub.rs`); several `Deltas` frames, also between `Pages` frames (`page_batch.rs`) |
-//! | 15 | `ReferenceKey`, `References`, `Blocks`, `ReadRequest`, `ReadDigests` and references in `DiskWrites` (`references.rs`) |
-//! | 16 | `SyncPoint`, and sync points in `DiskMarks` and `DiskBegin` (`disk_copies.rs`) |
+//! | 16 | the version of release 0.8.0 |
 
 pub mod addresses;
 pub mod compare;

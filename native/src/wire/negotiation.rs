@@ -1,16 +1,26 @@
 //! Selects the protocol version of a connection.
 
 use super::hello::Hello;
-use super::limits::{PROTOCOL_MAX, PROTOCOL_MIN};
+use super::limits::{OLDEST_PEER_RELEASE, PROTOCOL_MAX, PROTOCOL_MIN};
 
 /// The two engines have no protocol version in common.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "the primary supports protocol versions {min} to {max}, and the secondary {PROTOCOL_MIN} to {PROTOCOL_MAX}: upgrade Kemari one release at a time"
-)]
-pub struct NoCommonVersion {
-    min: u16,
-    max: u16,
+pub enum NoCommonVersion {
+    /// The primary supports only versions below [`PROTOCOL_MIN`].
+    #[error(
+        "the primary runs a Kemari release before {OLDEST_PEER_RELEASE}: install {OLDEST_PEER_RELEASE} on the secondary and upgrade the primary to {OLDEST_PEER_RELEASE} first, or disable the VM during the upgrade"
+    )]
+    OldPrimary,
+    /// The primary supports only later versions, or its range is empty.
+    #[error(
+        "the primary supports protocol versions {min} to {max}, and the secondary {PROTOCOL_MIN} to {PROTOCOL_MAX}: upgrade Kemari one release at a time"
+    )]
+    Disjoint {
+        /// The primary's oldest version.
+        min: u16,
+        /// The primary's newest version.
+        max: u16,
+    },
 }
 
 /// Returns the newest protocol version that both this engine and the sender of `hello` support.
@@ -23,8 +33,11 @@ pub fn negotiate(hello: &Hello) -> Result<u16, NoCommonVersion> {
 
 fn select(min: u16, max: u16) -> Result<u16, NoCommonVersion> {
     let newest = max.min(PROTOCOL_MAX);
-    if newest < min.max(PROTOCOL_MIN) {
-        return Err(NoCommonVersion { min, max });
+    if newest < PROTOCOL_MIN {
+        return Err(NoCommonVersion::OldPrimary);
+    }
+    if newest < min {
+        return Err(NoCommonVersion::Disjoint { min, max });
     }
     Ok(newest)
 }
@@ -41,7 +54,10 @@ mod tests {
             (PROTOCOL_MAX, PROTOCOL_MAX + 1, Some(PROTOCOL_MAX)),
             (PROTOCOL_MAX + 1, PROTOCOL_MAX + 2, None),
             (1, PROTOCOL_MIN - 1, None),
-            (PROTOCOL_MAX, PROTOCOL_MIN, None),
+            (PROTOCOL_MAX + 1, PROTOCOL_MAX, None),
+            // Release 0.8.0 offers these ranges, without and with a TPM.
+            (11, 16, Some(16)),
+            (13, 16, Some(16)),
         ] {
             assert_eq!(select(min, max).ok(), expected, "{min} to {max}");
         }

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::common::disk::{WriteVerifier, store, with_disk};
+use crate::common::disk::{store, with_disk};
 use crate::common::engine::{Engine, behind_proxy, spec};
 use crate::common::proxy::Proxy;
 use crate::common::{Lab, eventually, in_guest_lab};
@@ -64,22 +64,9 @@ fn entry_made_without_a_link_reaches_the_secondary_after_it_reconnects() {
         assert_eq!(recorded(&second)["ids"], json!([[]]));
         proxy.heal();
         let wanted = recorded(&first);
-        assert!(wanted["ids"][0][0].is_string() && wanted["peer_lacks_support"] == false);
+        assert!(wanted["ids"][0][0].is_string());
         eventually("the secondary has the entry", || {
             (recorded(&second) == wanted).then_some(())
         });
-    });
-}
-
-#[test]
-fn secondary_of_release_0_2_0_is_reported_and_receives_no_entry() {
-    in_guest_lab(|lab| {
-        let proxy = Proxy::before(2);
-        proxy.limit_protocol(12);
-        let [first, second] = protected_pair(lab);
-        back_up(&first, &lab.folder().join("backup"));
-        WriteVerifier::open().write(3);
-        assert_eq!(recorded(&first)["peer_lacks_support"], true);
-        assert_eq!(recorded(&second)["ids"], json!([[]]));
     });
 }

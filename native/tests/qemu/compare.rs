@@ -232,18 +232,6 @@ fn long_epoch_has_heartbeats_at_the_usual_checkpoint_rate() {
 }
 
 #[test]
-fn peer_with_an_older_protocol_causes_a_fallback() {
-    in_guest_lab(|lab| {
-        let proxy = Proxy::before(2);
-        proxy.limit_protocol(12);
-        let (first, second) = start_pair([proxied_spec(lab, 1), spec(lab, 2)]);
-        let mut client = Client::connect();
-        wait_for_fallback(&first, "peer-release", || client.count());
-        assert_eq!(second.status()["follower"], Value::Null);
-    });
-}
-
-#[test]
 fn interface_that_the_guest_leaves_down_does_not_block_the_other() {
     in_guest_lab(|lab| {
         second_bridge();

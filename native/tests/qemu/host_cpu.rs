@@ -57,7 +57,7 @@ fn handshake_compares_host_dependent_cpu_properties() {
                 "n2 lacks split-lock-detect",
             ),
             (changed(|_| ()), "accepted the handshake"),
-            // An older release sends no CPU properties.
+            // The CPU properties are optional.
             (None, "accepted the handshake"),
         ] {
             let outcome = outcome(cpu);

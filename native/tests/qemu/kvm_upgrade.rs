@@ -13,7 +13,7 @@ use crate::kvm_guest::Clients;
 
 const RELEASE: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
-    "/../cache/previous-release/0.7.0/dist"
+    "/../cache/previous-release/0.8.0/dist"
 );
 const VCPUS: usize = 2;
 

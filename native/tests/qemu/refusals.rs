@@ -1,5 +1,6 @@
 //! Refused commands and peers, and demotion without a replica.
 
+use std::fs;
 use std::io::{ErrorKind, Read};
 use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -7,6 +8,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::common::client::Traffic;
+use crate::common::disk::with_replicated_disk;
 use crate::common::engine::{Engine, proxied_spec, spec};
 use crate::common::proxy::Proxy;
 use crate::common::{OnDrop, eventually, in_guest_lab, ip};
@@ -207,5 +209,31 @@ fn idle_connections_do_not_block_the_primary() {
         traffic.finish();
         first.stop();
         second.stop();
+    });
+}
+
+#[test]
+fn a_peer_before_release_0_8_0_is_refused_and_the_guest_keeps_running() {
+    in_guest_lab(|lab| {
+        let proxy = Proxy::before(2);
+        proxy.limit_protocol(15);
+        let (primary, _) = with_replicated_disk(proxied_spec(lab, 1), lab, 1);
+        let (secondary, disk) = with_replicated_disk(spec(lab, 2), lab, 2);
+        let (first, second) = (Engine::start(&primary), Engine::start(&secondary));
+        second.wait_state("empty");
+        let stored = || [&disk, &disk.with_extension("marks")].map(|path| fs::read(path).ok());
+        let before = stored();
+        first.promote("cold", 1).expect("cold");
+
+        let status = first.wait_error("upgrade n2 to 0.8.0 first, or disable the VM");
+        let cause = json!({"code": "release-differs", "node": "n2"});
+        assert_eq!(status["last_error_cause"], cause);
+        second.wait_error("upgrade the primary to 0.8.0 first, or disable the VM");
+        let mut traffic = Traffic::start();
+        traffic.wait_progress(20);
+        traffic.finish();
+        assert_eq!(first.status()["state"], "solo");
+        assert_eq!(second.status()["state"], "empty");
+        assert!(stored() == before, "the disk or its bitmap has changed");
     });
 }

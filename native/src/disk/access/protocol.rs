@@ -30,7 +30,7 @@ pub enum Command {
     Sizes,
     /// Returns the size and the I/O counters of each disk.
     Usage,
-    /// Returns the [`RecordedBackups`]. Release 0.2.0 rejects this command.
+    /// Returns the [`RecordedBackups`].
     Backups,
     /// Returns the next [`Batch`] of a mirror. The first call starts the mirror, and a disconnection ends it.
     Next {
@@ -91,7 +91,7 @@ pub struct Batch {
     pub pending_bytes: u64,
     /// The changed ranges. They do not overlap.
     pub extents: Vec<Extent>,
-    /// In the batch that ends a backup: the ID of each disk's backup in the change record. Release 0.2.0 sends none.
+    /// In the batch that ends a backup: the ID of each disk's backup in the change record.
     #[serde(default)]
     pub ids: Vec<Uuid>,
 }
@@ -101,8 +101,6 @@ pub struct Batch {
 pub struct RecordedBackups {
     /// The IDs in the change record, for each disk.
     pub ids: Vec<Vec<Uuid>>,
-    /// The connected secondary has a release that keeps no change record.
-    pub peer_lacks_support: bool,
 }
 
 /// A changed range of a disk.

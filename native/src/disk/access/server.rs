@@ -176,7 +176,6 @@ impl Inner {
                 let record = &self.disks.lock().changes;
                 let backups = RecordedBackups {
                     ids: (0..stores.len()).map(|disk| record.backups(disk)).collect(),
-                    peer_lacks_support: record.peer_lacks_support,
                 };
                 Ok((json!(backups), Vec::new()))
             }

@@ -50,8 +50,6 @@ pub struct ChangeRecord {
     disks: Vec<DiskRecord>,
     revision: u64,
     generation: u64,
-    /// The connected secondary has a release that keeps no record.
-    pub peer_lacks_support: bool,
 }
 
 impl ChangeRecord {
@@ -61,7 +59,6 @@ impl ChangeRecord {
             disks: (0..disks).map(|_| DiskRecord::default()).collect(),
             revision: 0,
             generation: 0,
-            peer_lacks_support: false,
         }
     }
 

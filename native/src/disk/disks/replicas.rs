@@ -132,7 +132,7 @@ impl DiskReplicas for Disks {
                 copy: Identity {
                     disk,
                     id: marks.copy().id,
-                    points: Some(marks.points()),
+                    points: marks.points(),
                 },
             })
             .collect()

@@ -533,7 +533,7 @@ fn flush_error_during_resync_reaches_guest() {
         .expect("spawn the thread");
     // An unrelated replica ID forces a full resync.
     let copy = Identity {
-        points: None,
+        points: crate::disk::SyncPoints::default(),
         disk: 0,
         id: Uuid::nil(),
     };

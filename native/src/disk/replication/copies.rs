@@ -34,8 +34,8 @@ pub struct Identity {
     pub disk: u8,
     /// See [`crate::disk::DiskReplicaState::id`].
     pub id: Uuid,
-    /// `None` if the protocol version of the connection has no sync points.
-    pub points: Option<SyncPoints>,
+    /// The sync points that the replica has recorded.
+    pub points: SyncPoints,
 }
 
 /// A disk replica on the secondary, with its dirty bitmap.

@@ -21,8 +21,7 @@ pub(super) fn admit<'a>(
     let mut is_any_foreign = false;
     for (store, marks, source) in targets {
         let is_foreign = !are_related(marks.copy().id, source.id);
-        let is_newer = marks.copy().is_consistent
-            && (source.points).is_some_and(|points| points.is_behind(marks.points()));
+        let is_newer = marks.copy().is_consistent && source.points.is_behind(marks.points());
         if !is_foreign && !is_newer {
             continue;
         }

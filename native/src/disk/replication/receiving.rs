@@ -317,7 +317,7 @@ impl Inner {
                         id: source.id,
                         is_consistent: false,
                     };
-                    let point = source.points.unwrap_or_default().own;
+                    let point = source.points.own;
                     let done = marks.set_copy(copy).and_then(|()| {
                         marks.mark_clean();
                         marks.begin_points(SyncPoints::shared(point))?;

@@ -263,7 +263,7 @@ fn merge_bitmaps(stores: &[Store], theirs: &[ReplicaBitmap]) -> io::Result<Vec<I
     for ReplicaBitmap { copy, marks } in theirs {
         let store = stores.get(usize::from(copy.disk)).and_then(Store::marks);
         let Some(ours) = store else { continue };
-        let is_in_step = ours.points().are_in_step(copy.points.unwrap_or_default());
+        let is_in_step = ours.points().are_in_step(copy.points);
         if ours.copy().id == copy.id && !is_in_step {
             tracing::warn!(
                 bitmap = %ours.path().display(),
@@ -279,9 +279,8 @@ fn merge_bitmaps(stores: &[Store], theirs: &[ReplicaBitmap]) -> io::Result<Vec<I
         }
         let theirs = is_same.then_some(&marks[..]);
         ours.add(theirs).map_err(io::Error::other)?;
-        let points =
-            (copy.points).map(|theirs| ours.points().for_resync(theirs, SystemTime::now()));
-        (ours.begin_points(points.unwrap_or_default())).map_err(io::Error::other)?;
+        let points = ours.points().for_resync(copy.points, SystemTime::now());
+        ours.begin_points(points).map_err(io::Error::other)?;
         ours.send();
         copies.push(Identity {
             id: ours.copy().id,

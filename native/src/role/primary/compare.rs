@@ -18,7 +18,6 @@ use crate::link::LinkError;
 use crate::release::{Awaited, Matched};
 use crate::support::fault::{Fault, is_injected};
 use crate::wire::compare::Follow;
-use crate::wire::limits::PROTOCOL_COMPARE;
 use crate::wire::{ControlKind, FrameKind, Header};
 
 /// The state of compare mode.
@@ -205,9 +204,6 @@ impl Comparison {
         let Some(link) = peer.sender().filter(|_| self.payoff.admit(now)) else {
             return;
         };
-        if link.protocol() < PROTOCOL_COMPARE {
-            return self.record_unmatched(Reason::PeerRelease.into(), now);
-        }
         let request = Follow {
             disk_limit: guest.disks().epoch_limit(),
             unread_bytes: next.unread_bytes,

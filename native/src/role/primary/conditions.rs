@@ -13,7 +13,6 @@ use crate::guest::{Devices, Memory};
 use crate::limits::HEARTBEAT;
 use crate::link::Link;
 use crate::support::fault::{Fault, is_injected};
-use crate::wire::limits::PROTOCOL_SCRUB;
 
 impl<P: Ports> Primary<P> {
     /// The current role and state.
@@ -82,10 +81,7 @@ impl<P: Ports> Primary<P> {
             && self.is_protected()
             && !self.guest.lifecycle.is_demoting()
             && !self.guest.lifecycle.is_halted()
-            && self
-                .peer
-                .link()
-                .is_some_and(|link| link.protocol() >= PROTOCOL_SCRUB)
+            && self.peer.link().is_some()
     }
 
     pub(super) fn scrub_due(&self) -> Option<Instant> {

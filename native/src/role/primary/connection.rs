@@ -8,7 +8,7 @@ use crate::disk::{DiskReplicas, Storage};
 use crate::guest::dirty::Purpose;
 use crate::guest::{Devices, Memory, Network};
 use crate::limits::TEST_RESTORE_BACKOFF;
-use crate::link::{Link, LinkError};
+use crate::link::LinkError;
 use crate::support::fault::{Fault, is_injected};
 use crate::support::report::{self, Cause};
 use crate::wire::compare::{decode_count, decode_unmatched};
@@ -139,7 +139,6 @@ impl<P: Ports> Primary<P> {
     }
 
     fn handle_frames(&mut self, engine: &mut Engine<P>) -> Result<(), LinkError> {
-        let protocol = self.peer.link().map_or(0, Link::protocol);
         while let Some(frame) = self.peer.next_frame()? {
             let (header, generation) = (frame.header, self.guest.generation());
             let is_acked =
@@ -172,7 +171,7 @@ impl<P: Ports> Primary<P> {
                     (self.comparison).handle_unmatched(engine.now(), &header, unmatched)?;
                 }
                 FrameKind::DiskMarks => {
-                    let marked = decode_marks(frame.payload, protocol);
+                    let marked = decode_marks(frame.payload);
                     let awaited = self.initial_sync.as_mut().zip(marked);
                     let is_added = awaited.is_some_and(|(sync, marked)| {
                         sync.add_dirty_bitmap(self.guest.disks(), marked)

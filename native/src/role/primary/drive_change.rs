@@ -26,9 +26,6 @@ use crate::support::fault::{Fault, is_injected};
 use crate::wire::ControlKind;
 use crate::wire::limits::MESSAGE_MAX_CHARS;
 
-/// The first protocol version that has `DriveChange`.
-const DRIVE_CHANGE_PROTOCOL: u16 = 13;
-
 /// The drive change in progress, if there is one.
 #[derive(Default)]
 pub struct DriveChanges {
@@ -85,12 +82,6 @@ impl Session {
         is_protected: bool,
     ) -> Result<Self, String> {
         let (link, resource) = (peer.link(), &engine.spec.resource);
-        if link.is_some_and(|link| link.protocol() < DRIVE_CHANGE_PROTOCOL) {
-            let node = peer.name();
-            return Err(format!(
-                "{node} runs a Kemari release that cannot change drives: upgrade it and restart its instance"
-            ));
-        }
         if guest.lifecycle.is_demoting() || guest.lifecycle.is_halted() {
             return Err("the guest is stopping or moving: try again when it runs".to_owned());
         }

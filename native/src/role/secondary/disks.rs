@@ -15,8 +15,6 @@ use crate::link::LinkError;
 use crate::role::replica::{Replica, ReplicaState};
 use crate::support::fault::{Fault, is_injected};
 use crate::support::report;
-use crate::wire::disk_copies::adapt_marks;
-use crate::wire::limits::PROTOCOL_SYNC_POINTS;
 use crate::wire::{ControlKind, FrameKind, disk_writes};
 
 /// What the local disks have received and stored.
@@ -50,12 +48,7 @@ impl DiskState {
         forget_changes(disks);
         self.copied = Writes::new(disks.sizes().len());
         (self.stored_epoch, self.queued_epoch) = (None, None);
-        let mut marks = disks.marks();
-        if let Some(link) = peer.link() {
-            for marked in &mut marks {
-                adapt_marks(marked, link.protocol());
-            }
-        }
+        let marks = disks.marks();
         peer.send(|encoder| {
             for marked in &marks {
                 encoder.disk_marks(generation, marked);
@@ -104,11 +97,9 @@ impl DiskState {
         peer: &mut Peer<P>,
     ) -> Result<(), LinkError> {
         while let Some((disk, point)) = disks.take_unsent_point() {
-            if (peer.link()).is_some_and(|link| link.protocol() >= PROTOCOL_SYNC_POINTS) {
-                peer.send(|encoder| {
-                    encoder.control(ControlKind::SyncPoint, generation, point, &[disk]);
-                })?;
-            }
+            peer.send(|encoder| {
+                encoder.control(ControlKind::SyncPoint, generation, point, &[disk]);
+            })?;
         }
         if batches == 0 && epoch.is_none() {
             return Ok(());

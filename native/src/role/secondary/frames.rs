@@ -15,7 +15,6 @@ use crate::role::replica::ReplicaState;
 use crate::support::fault::{Fault, is_injected};
 use crate::support::report::ReasonCode;
 use crate::wire::disk_copies::decode_copies;
-use crate::wire::limits::PROTOCOL_SCRUB;
 use crate::wire::scrub::decode_request;
 use crate::wire::{
     Committed, ControlKind, FrameKind, Header, Sources, Step, TrialResult, Violation, addresses,
@@ -90,7 +89,6 @@ impl<P: Ports> Secondary<P> {
         else {
             return Ok(false);
         };
-        let protocol = link.protocol();
         let Some(frame) = link.reader.next()? else {
             return Ok(false);
         };
@@ -177,9 +175,10 @@ impl<P: Ports> Secondary<P> {
                 self.begin_initial_sync(engine, &header, primary)?;
             }
             FrameKind::DiskBegin if self.replica.state == ReplicaState::Receiving => {
-                let copies = decode_copies(frame.payload, protocol).ok_or(
-                    LinkError::unexpected(FrameKind::DiskBegin, "its list of disks is truncated"),
-                )?;
+                let copies = decode_copies(frame.payload).ok_or(LinkError::unexpected(
+                    FrameKind::DiskBegin,
+                    "its list of disks is truncated",
+                ))?;
                 self.guest.disks().receive(copies);
             }
             FrameKind::DiskCopy if self.replica.state == ReplicaState::Receiving => {
@@ -294,8 +293,7 @@ impl<P: Ports> Secondary<P> {
         let acknowledgement = match transaction.acknowledgement(holds) {
             Ok(acknowledgement) => acknowledgement,
             Err(base) => {
-                let has_scrub = P::Vm::HAS_SCRUB && link.protocol() >= PROTOCOL_SCRUB;
-                self.reject_transaction(engine, base, has_scrub)?;
+                self.reject_transaction(engine, base)?;
                 return Err(LinkError::BaseMismatch { base });
             }
         };
@@ -338,19 +336,14 @@ impl<P: Ports> Secondary<P> {
 
     /// Rejects a transaction whose `base` differs. The primary reconnects, and then sends its pages whole. Only a scrub can find
     /// further wrong pages, so the replica is discarded without one.
-    fn reject_transaction(
-        &mut self,
-        engine: &Engine<P>,
-        base: Committed,
-        has_scrub: bool,
-    ) -> Result<(), LinkError> {
+    fn reject_transaction(&mut self, engine: &Engine<P>, base: Committed) -> Result<(), LinkError> {
         self.assembly.reject();
         let page = match base {
             Committed::Page { page, .. } => Some(page),
             Committed::DeviceState { .. } => None,
         };
         engine.report_mismatch(page, 1);
-        if page.is_some() && has_scrub {
+        if page.is_some() && P::Vm::HAS_SCRUB {
             let (kind, generation) = (ControlKind::ScrubDigests, self.replica.generation);
             return (self.peer).send(|encoder| encoder.control(kind, generation, 0, &[]));
         }

@@ -10,7 +10,6 @@ use crate::guest::Memory;
 use crate::limits::PAGE_BYTES;
 use crate::link::LinkError;
 use crate::role::growth::Growth;
-use crate::wire::limits::PROTOCOL_REFERENCES;
 use crate::wire::references::{Digest, Offer, ReadRequest, ReferenceError, short_digest};
 use crate::wire::{ControlKind, FrameKind, Window};
 
@@ -62,7 +61,7 @@ impl References {
         if std::mem::replace(&mut self.is_decided, true)
             || !P::Vm::HAS_SCRUB
             || disks.sizes().is_empty()
-            || (peer.link()).is_none_or(|link| link.protocol() < PROTOCOL_REFERENCES)
+            || !peer.is_connected()
         {
             return Ok(());
         }

@@ -65,9 +65,26 @@ impl ResyncRequest {
                 "the secondary has too little memory for the checkpoint: free memory there, or lower epoch_mib",
             ),
             ResyncReason::UnreadableDisk => (
-                RefuseCode::Generation,
+                RefuseCode::UnreadableDisk,
                 "the secondary needs a resync, because it failed to read a disk: check the disks there",
             ),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_code_of_the_refusal_names_the_reason_for_the_resync() {
+        let now = Instant::now();
+        for (reason, expected) in [
+            (ResyncReason::Memory, RefuseCode::Memory),
+            (ResyncReason::UnreadableDisk, RefuseCode::UnreadableDisk),
+        ] {
+            let admitted = ResyncRequest::new(reason, 5, now).admit(Admission::Continue, 5, now);
+            assert_eq!(admitted.map_err(|(code, _)| code), Err(expected));
         }
     }
 }

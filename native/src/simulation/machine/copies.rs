@@ -150,7 +150,7 @@ impl SimulatedDisks {
                 let copy = &mut *self.copy();
                 (copy.name, copy.at_crash) = (source.id.as_u128(), Vec::new());
                 (copy.is_consistent, copy.marks) = (false, [false; BLOCKS]);
-                let point = source.points.unwrap_or_default().own;
+                let point = source.points.own;
                 copy.exchange = PointExchange::at_resync(SyncPoints::shared(point));
             }
             Item::Parts(parts) => {
@@ -215,8 +215,8 @@ impl SimulatedDisks {
         };
         let copy = &mut *self.copy();
         let ours = copy.exchange.recorded();
-        let is_in_step = ours.are_in_step(theirs.copy.points.unwrap_or_default())
-            || is_injected(Fault::IgnoreSyncPoints);
+        let is_in_step =
+            ours.are_in_step(theirs.copy.points) || is_injected(Fault::IgnoreSyncPoints);
         copy.marks = copy.marked();
         if copy.name == 0 || copy.name != theirs.copy.id.as_u128() || !is_in_step {
             copy.name = self.world.with_rng(|rng| rng.u128(1..));
@@ -230,8 +230,8 @@ impl SimulatedDisks {
             (sending.begun, sending.unsent_bytes) = (true, copy.marks);
         }
         let now = UNIX_EPOCH + self.world.elapsed();
-        let points = (theirs.copy.points).map(|theirs| ours.for_resync(theirs, now));
-        copy.exchange = PointExchange::at_resync(points.unwrap_or_default());
+        let points = ours.for_resync(theirs.copy.points, now);
+        copy.exchange = PointExchange::at_resync(points);
         Some(Identity {
             id: Uuid::from_u128(copy.name),
             points,
@@ -280,7 +280,7 @@ impl DiskReplicas for SimulatedDisks {
             copy: Identity {
                 disk: 1,
                 id: Uuid::from_u128(copy.name),
-                points: Some(copy.exchange.recorded()),
+                points: copy.exchange.recorded(),
             },
             marks: copy.marked().map(u8::from).to_vec(),
         }]

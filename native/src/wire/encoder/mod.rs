@@ -68,7 +68,6 @@ struct EpochId {
 #[derive(Debug)]
 pub struct SendState {
     session: u64,
-    protocol: u16,
     next_sequence: u64,
     open: Option<EpochId>,
     tally: Tally,
@@ -89,7 +88,6 @@ impl SendState {
     pub fn new() -> Self {
         Self {
             session: NO_SESSION,
-            protocol: super::limits::PROTOCOL_MAX,
             next_sequence: 0,
             open: None,
             tally: Tally::new(),
@@ -103,16 +101,6 @@ impl SendState {
     /// Sets the session ID for all subsequent frames.
     pub fn join(&mut self, session: u64) {
         self.session = session;
-    }
-
-    /// Restricts all subsequent frames to version `protocol`.
-    pub fn set_protocol(&mut self, protocol: u16) {
-        self.protocol = protocol;
-    }
-
-    /// The protocol version of the connection.
-    pub fn protocol(&self) -> u16 {
-        self.protocol
     }
 
     /// Returns an encoder that appends frames to `outgoing`.
@@ -192,11 +180,6 @@ impl Encoder<'_> {
         self.page_frames(FrameKind::Pages, epoch_id, body, runs, bases);
     }
 
-    /// Emits the page deltas now instead of with the device state. No pages may follow in this transaction.
-    pub fn end_pages(&mut self) {
-        self.finish_deltas(self.epoch_id());
-    }
-
     /// Encodes the device state by reference to the nonempty `range` of `body`. If `base` gives the secondary's committed
     /// state, sends a delta unless that exceeds half the state's size.
     pub fn device_state(&mut self, body: &[u8], range: Range<usize>, base: Option<DeviceBase<'_>>) {
@@ -236,7 +219,7 @@ impl Encoder<'_> {
         mut refer: impl FnMut(&Bytes) -> Vec<Option<Reference>>,
     ) {
         let epoch_id = self.epoch_id();
-        disk_writes::encode(writes, self.direction.protocol, |entries| {
+        disk_writes::encode(writes, |entries| {
             for entry in &mut *entries {
                 entry.refer(&mut refer);
             }
@@ -284,7 +267,7 @@ impl Encoder<'_> {
             generation,
             epoch: 0,
         };
-        disk_writes::encode(contents, self.direction.protocol, |entries| {
+        disk_writes::encode(contents, |entries| {
             self.disk_frame(FrameKind::DiskCopy, epoch_id, entries);
         });
     }

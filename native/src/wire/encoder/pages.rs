@@ -10,8 +10,7 @@ use super::super::pages::is_zero;
 use super::{CapturedRun, Encoder, EpochId};
 
 impl Encoder<'_> {
-    /// Adds the frames of a sealed batch to the transaction. The connection must support
-    /// [`PROTOCOL_BATCHES`](super::super::limits::PROTOCOL_BATCHES).
+    /// Adds the frames of a sealed batch to the transaction.
     pub fn batch(&mut self, batch: &PageBatch, body: &[u8]) {
         let epoch_id = self.epoch_id();
         for (kind, plain, seal) in batch.frames(body) {

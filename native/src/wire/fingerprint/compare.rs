@@ -1,6 +1,6 @@
 //! Decides whether a guest can move between two machines. Only what the guest can see must match.
 //!
-//! A fingerprint also describes the QEMU build and host-side arguments, because a protocol 11 secondary compares all of it.
+//! A fingerprint also describes the QEMU build and host-side arguments, which decide whether a role reversal is possible.
 //! This module removes those parts before the comparison. The test restore then decides whether the device state loads.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -78,21 +78,19 @@ pub fn handshake(key: &Path, hello: &Hello) -> Result<Refuse, String> {
         .map_err(|error| error.to_string())?;
     let mut from = BufReader::with_capacity(1 << 16, &endpoint);
     let mut reader = FrameReader::new();
-    let mut read_reply =
-        |reader: &mut FrameReader| -> Result<Option<Nonce>, Result<Refuse, String>> {
-            loop {
-                let taken = reader.next().map_err(|error| Err(error.to_string()))?;
-                if let Some(frame) = taken {
-                    return parse_reply(frame);
-                }
-                let mut bytes = vec![0; 1 << 16];
-                let count = from.read(&mut bytes).map_err(|e| Err(e.to_string()))?;
-                if count == 0 {
-                    return Err(Err("closed".to_owned()));
-                }
-                reader.fill(&mut &bytes[..count]).expect("memory");
+    let mut read_reply = |reader: &mut FrameReader| -> Result<Reply, String> {
+        loop {
+            if let Some(frame) = reader.next().map_err(|error| error.to_string())? {
+                return parse_reply(frame);
             }
-        };
+            let mut bytes = vec![0; 1 << 16];
+            let count = from.read(&mut bytes).map_err(|error| error.to_string())?;
+            if count == 0 {
+                return Err("closed".to_owned());
+            }
+            reader.fill(&mut &bytes[..count]).expect("memory");
+        }
+    };
     let (mut direction, mut outgoing) = (SendState::new(), Outgoing::new());
     let call = Nonce::random();
     let mut say = |direction: &mut SendState, kind, payload: &[u8]| {
@@ -104,27 +102,44 @@ pub fn handshake(key: &Path, hello: &Hello) -> Result<Refuse, String> {
             .map_err(|e| e.to_string())
     };
     say(&mut direction, ControlKind::Call, call.payload())?;
-    let challenge = match read_reply(&mut reader) {
-        Ok(Some(half)) => half,
-        Ok(None) => return Err("no challenge".to_owned()),
-        Err(outcome) => return outcome,
+    let challenge = match read_reply(&mut reader)? {
+        Reply::Challenge(half) => half,
+        Reply::Refuse(refuse) => return Ok(refuse),
+        Reply::DefinitionRequest | Reply::Other => return Err("no challenge".to_owned()),
     };
     direction.join(session(call, challenge));
     reader.join(session(call, challenge));
     let payload = hello.to_payload().expect("a hello");
     say(&mut direction, ControlKind::Hello, &payload)?;
-    match read_reply(&mut reader) {
-        Err(outcome) => outcome,
-        Ok(_) => Err("the engine accepted the handshake".to_owned()),
+    let mut reply = read_reply(&mut reader)?;
+    if matches!(reply, Reply::DefinitionRequest) {
+        // The engine cannot adopt an empty definition, so it reports how the machines differ.
+        say(&mut direction, ControlKind::Definition, b"{}")?;
+        reply = read_reply(&mut reader)?;
+    }
+    match reply {
+        Reply::Refuse(refuse) => Ok(refuse),
+        _ => Err("the engine accepted the handshake".to_owned()),
     }
 }
 
-fn parse_reply(frame: Frame<'_>) -> Result<Option<Nonce>, Result<Refuse, String>> {
+/// A frame that the engine sends during the handshake.
+enum Reply {
+    Challenge(Nonce),
+    DefinitionRequest,
+    Refuse(Refuse),
+    Other,
+}
+
+fn parse_reply(frame: Frame<'_>) -> Result<Reply, String> {
     match frame.header.kind {
-        FrameKind::Refuse => Err(Refuse::from_payload(frame.payload).map_err(|e| e.to_string())),
+        FrameKind::Refuse => Refuse::from_payload(frame.payload)
+            .map(Reply::Refuse)
+            .map_err(|error| error.to_string()),
         FrameKind::Challenge => Nonce::from_frame(&frame, FrameKind::Challenge)
-            .map(Some)
-            .map_err(|error| Err(error.to_string())),
-        _ => Ok(None),
+            .map(Reply::Challenge)
+            .map_err(|error| error.to_string()),
+        FrameKind::DefinitionRequest => Ok(Reply::DefinitionRequest),
+        _ => Ok(Reply::Other),
     }
 }

@@ -63,7 +63,7 @@ fn is_admitted(store: &Store, marks: &Bitmap, id: Uuid) -> bool {
     let source = Identity {
         disk: 0,
         id,
-        points: None,
+        points: crate::disk::SyncPoints::default(),
     };
     match admit([(store, marks, &source)].into_iter()) {
         Err(WritebackError::Foreign { .. }) => false,

@@ -8,10 +8,9 @@ use std::time::Duration;
 use super::encoding::Encoded;
 use super::spare_memory::may_queue;
 use super::{Capture, Checkpoints};
-use crate::checkpoint::{NewPages, SyncMode};
+use crate::checkpoint::SyncMode;
 use crate::role::primary::{Engine, Fatal, Peer, Ports};
 use crate::support::fault::{Fault, is_injected};
-use crate::wire::limits::PROTOCOL_BATCHES;
 
 /// Queued bytes of an unfinished transaction that are worth a write of their own. Each write costs a system call, a TLS record
 /// and a wake-up of the secondary.
@@ -96,35 +95,22 @@ impl<P: Ports> Checkpoints<'_, P> {
             }
             writing += engine.now() - began;
         };
-        let new_pages = if let Some(link) = peer
-            .sender()
-            .filter(|link| link.protocol() < PROTOCOL_BATCHES)
-        {
-            (link.encoder()).pages(staging.body(), staging.runs(), |page| {
-                encoder.cache().base(page)
-            });
-            link.encoder().end_pages();
+        let creates_digests = encoder.prepare(staging, |bytes| digest_memory.allows(engine, bytes));
+        let codec = costs.chooser.codec();
+        let new_pages = encoder.encode(staging, codec, creates_digests, |batch| {
+            if let Some(link) = peer.sender() {
+                link.encoder().batch(batch, staging.body());
+            }
             write(engine, peer, false);
-            NewPages::default()
-        } else {
-            let creates_digests =
-                encoder.prepare(staging, |bytes| digest_memory.allows(engine, bytes));
-            let codec = costs.chooser.codec();
-            encoder.encode(staging, codec, creates_digests, |batch| {
-                if let Some(link) = peer.sender() {
-                    link.encoder().batch(batch, staging.body());
-                }
-                write(engine, peer, false);
-                peer.alive(engine)();
-                let must_wait = !may_queue(queue_growth, engine, peer);
-                if serves_guest && served.is_ok() {
-                    served = serve(engine, peer, must_wait);
-                }
-                if must_wait {
-                    write(engine, peer, true);
-                }
-            })
-        };
+            peer.alive(engine)();
+            let must_wait = !may_queue(queue_growth, engine, peer);
+            if serves_guest && served.is_ok() {
+                served = serve(engine, peer, must_wait);
+            }
+            if must_wait {
+                write(engine, peer, true);
+            }
+        });
         let time = engine.now() - began;
         costs.written(peer.bytes_written() - written, writing);
         let bytes = peer.bytes_encoded() - encoded;

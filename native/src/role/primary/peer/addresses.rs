@@ -10,9 +10,6 @@ use crate::limits::GUEST_ADDRESSES_INTERVAL;
 use crate::role::primary::{Engine, Ports};
 use crate::wire::{ControlKind, addresses};
 
-/// The protocol version that added `Addresses`.
-const ADDRESSES_PROTOCOL: u16 = 14;
-
 /// The last list on the current link.
 pub(super) struct SentAddresses {
     payload: Vec<u8>,
@@ -23,9 +20,7 @@ impl<P: Ports> Peer<P> {
     /// Sends the list if the link is new or the list has changed.
     pub fn send_addresses(&mut self, engine: &Engine<P>, generation: u64) {
         let (now, sent) = (engine.now(), self.addresses_sent.as_ref());
-        if (self.link()).is_none_or(|link| link.protocol() < ADDRESSES_PROTOCOL)
-            || sent.is_some_and(|sent| now < sent.next_check)
-        {
+        if self.link().is_none() || sent.is_some_and(|sent| now < sent.next_check) {
             return;
         }
         let payload = addresses::encode(&engine.egress.addresses());

@@ -4,17 +4,12 @@ use super::Peer;
 use crate::disk::Storage;
 use crate::role::primary::{Execution, Ports};
 
-/// The protocol version that added `DiskChanges`.
-const CHANGES_PROTOCOL: u16 = 13;
-
 impl<P: Ports> Peer<P> {
     /// Sends the entries that the secondary lacks. It then adds the writes of each checkpoint to them itself. Only a replica
     /// that `gets_all_writes` from now on can keep an entry valid.
     pub fn send_changes(&mut self, guest: &Execution<P>, gets_all_writes: bool) {
-        let lacks_support = (self.link()).is_some_and(|link| link.protocol() < CHANGES_PROTOCOL);
         let payloads = guest.disks().with_changes(|record, buffer| {
-            record.peer_lacks_support = lacks_support;
-            if gets_all_writes && !lacks_support {
+            if gets_all_writes {
                 return record.export(&mut self.changes_sent, buffer);
             }
             Vec::new()

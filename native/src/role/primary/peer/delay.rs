@@ -116,7 +116,7 @@ pub struct DelayMeter {
     pages: usize,
     /// The size of the last delayed transaction.
     late_bytes: u64,
-    /// The secondary has answered a prompt on this link. An engine of release 0.4.0 never does.
+    /// The secondary has answered a prompt on this link.
     pub answers: bool,
 }
 

@@ -14,10 +14,9 @@ use crate::guest::Vm;
 use crate::limits::{RELINK_PAUSE, WRONG_PEER_BACKOFF};
 use crate::link::{Dial, DialError};
 use crate::role::primary::{Engine, Execution, OutputCommit, PeerLink, Ports};
-use crate::spec::Machine;
 use crate::support::fault::{Fault, is_injected};
 use crate::support::report::{self, Cause, ReasonCode};
-use crate::wire::limits::{PROTOCOL_MAX, PROTOCOL_MIN, PROTOCOL_TPM};
+use crate::wire::limits::{OLDEST_PEER_RELEASE, PROTOCOL_MAX, PROTOCOL_MIN};
 use crate::wire::{Hello, HelloRole, RefuseCode, Welcome};
 
 /// A connection that the secondary has accepted.
@@ -95,7 +94,7 @@ impl<P: Ports> Peer<P> {
         let code = result.as_ref().err().and_then(DialError::reason_code);
         let cause = code.map(|code| code.on(self.name()));
         let message = match result {
-            Err(error) => explain(self.name(), &error, &engine.spec.machine),
+            Err(error) => explain(self.name(), &error),
             // The mode may have changed since dialing started.
             Ok(_) if !wants_link(output) => return None,
             Ok((link, welcome)) => match self.problem_with(&welcome) {
@@ -138,7 +137,7 @@ impl<P: Ports> Peer<P> {
         self.changes_sent = 0;
         self.addresses_sent = None;
         engine.publish_rdma(&accepted.link);
-        self.link = Some(accepted.link.with_protocol(welcome.protocol));
+        self.link = Some(accepted.link);
         self.ack_timeout = AckTimeout::default();
         self.avoidance.end(Some(&welcome.node));
         if std::mem::replace(&mut self.measured, welcome.node.clone()) != welcome.node
@@ -196,7 +195,7 @@ fn may_dial_others(output: &OutputCommit) -> bool {
 
 fn hello<P: Ports>(engine: &Engine<P>, guest: &Execution<P>, output: &OutputCommit) -> Hello {
     Hello {
-        protocol: oldest_protocol(&engine.spec.machine),
+        protocol: PROTOCOL_MIN,
         protocol_max: Some(PROTOCOL_MAX),
         resource: engine.spec.resource.clone(),
         vm_uuid: engine.spec.machine.uuid,
@@ -212,60 +211,34 @@ fn hello<P: Ports>(engine: &Engine<P>, guest: &Execution<P>, output: &OutputComm
     }
 }
 
-fn oldest_protocol(machine: &Machine) -> u16 {
-    if machine.has_tpm() {
-        PROTOCOL_TPM
-    } else {
-        PROTOCOL_MIN
-    }
-}
-
-fn explain(node: &str, error: &DialError, machine: &Machine) -> String {
+fn explain(node: &str, error: &DialError) -> String {
     let why = report::chain(error);
     match error {
-        DialError::Refused { refuse, .. }
-            if refuse.code == RefuseCode::Protocol && machine.has_tpm() =>
-        {
-            format!(
-                "{node} cannot hold a replica of a guest with a TPM: install this Kemari release there ({why})"
-            )
-        }
+        // A refusal does not name the release of its sender.
+        DialError::Refused { refuse, .. } if refuse.code == RefuseCode::Protocol => format!(
+            "{node} runs an incompatible Kemari release: if it is older than {OLDEST_PEER_RELEASE}, upgrade {node} to {OLDEST_PEER_RELEASE} first, or disable the VM during the upgrade ({why})"
+        ),
         _ => format!("failed to connect to {node}: {why}"),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
-
     use super::*;
     use crate::wire::Refuse;
 
     #[test]
-    fn only_a_guest_with_a_tpm_excludes_an_older_peer() {
-        let spec = include_str!("../../../../../test/contract/spec/engine.json");
-        let mut spec: Value = serde_json::from_str(spec).expect("golden");
-        let error = DialError::Refused {
-            address: ([10, 0, 0, 2], 7900).into(),
-            refuse: Refuse {
-                code: RefuseCode::Protocol,
-                message: String::new(),
-            },
+    fn only_a_refused_protocol_version_asks_for_an_upgrade() {
+        let explained = |code| {
+            let message = String::new();
+            let error = DialError::Refused {
+                address: ([10, 0, 0, 2], 7900).into(),
+                refuse: Refuse { code, message },
+            };
+            explain("n2", &error)
         };
-        for (bus, protocol, message) in [
-            ("pflash", PROTOCOL_MIN, "failed to connect to n2"),
-            (
-                "tpm-tis",
-                13,
-                "n2 cannot hold a replica of a guest with a TPM",
-            ),
-        ] {
-            let source = json!({"kind": "local", "path": "/a"});
-            let disk = json!({"source": source, "format": "raw", "read_only": false, "bus": bus});
-            spec["machine"]["disks"] = json!([disk]);
-            let machine = serde_json::from_value(spec["machine"].clone()).expect("a machine");
-            assert_eq!(oldest_protocol(&machine), protocol);
-            assert!(explain("n2", &error, &machine).starts_with(message));
-        }
+        let step = "upgrade n2 to 0.8.0 first, or disable the VM";
+        assert!(explained(RefuseCode::Protocol).contains(step));
+        assert!(explained(RefuseCode::Busy).starts_with("failed to connect to n2"));
     }
 }

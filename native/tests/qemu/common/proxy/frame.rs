@@ -40,10 +40,11 @@ impl Frame {
         Ok(Self { bytes, kind, epoch })
     }
 
-    /// Makes a `Hello` offer only the protocol versions up to `version`.
+    /// Makes a `Hello` offer only the protocol versions from 11 to `version`.
     pub(super) fn limit_protocol(&mut self, version: u16) {
         let payload = self.bytes.split_off(HEADER_BYTES);
         let mut hello: serde_json::Value = serde_json::from_slice(&payload).expect("a Hello");
+        hello["protocol"] = 11.into();
         hello["protocol_max"] = version.into();
         let payload = hello.to_string().into_bytes();
         let length = u32::try_from(payload.len()).expect("a frame is small");

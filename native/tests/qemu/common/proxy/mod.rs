@@ -105,7 +105,7 @@ impl Proxy {
         }
     }
 
-    /// Makes new connections use at most this protocol version, as with the secondary of an older release.
+    /// Makes the primary offer only the protocol versions from 11 to `version`, as an older release does.
     pub fn limit_protocol(&self, version: u16) {
         self.shared.lock().protocol_max = Some(version);
     }
