@@ -12,7 +12,7 @@ import type { Environment, ResourcePaths } from '../common/paths.js';
 import { awaitExit, isAlive, killAndWait } from '../common/process-identity.js';
 import { writeAll } from '../common/write-all.js';
 import { askSupervisor } from '../supervisor/client/client.js';
-import { recordGuestEnd } from '../state/guest-end.js';
+import { recordForcedOff } from '../state/forced-off.js';
 import { findProcesses, readProcessRecord } from '../state/process-record.js';
 import { killAll } from '../supervisor/process/kill-all.js';
 import { ensureSupervisor } from '../supervisor/client/await-supervisor.js';
@@ -116,14 +116,18 @@ async function pingOrRestart(paths: ResourcePaths, env: Environment, budgetMs: n
 async function powerOffDirectly(paths: ResourcePaths, env: Environment, deadline: number): Promise<void> {
   const left = deadline - monotonic();
   if (left < limits.shutdown_min_ms) return;
+  const guest = { is_shutting_down: false };
   const asked = withEngine(paths.engine_socket, async (engine) => {
     const mode = shutdownMode(env);
-    if (!(await askToPowerOff(engine, mode))) return;
-    // The deadline may end this function before the wait does.
-    await recordGuestEnd(paths, 'forced-off');
-    if (await hasPoweredOff(engine, mode, deadline)) await recordGuestEnd(paths, 'shut-down');
+    guest.is_shutting_down = await askToPowerOff(engine, mode);
+    if (guest.is_shutting_down && (await hasPoweredOff(engine, mode, deadline)))
+      guest.is_shutting_down = false;
   });
-  await bounded('the guest shutdown', asked, left);
+  try {
+    await bounded('the guest shutdown', asked, left);
+  } finally {
+    if (guest.is_shutting_down) await recordForcedOff(paths);
+  }
 }
 
 /** Stops the engine directly. Kills any supervisor first, so that state.json has a single writer. */

@@ -3,6 +3,7 @@ import { chmod, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { isAlive } from '../../src/common/process-identity.js';
+import { watchForcedOff } from '../../src/state/forced-off.js';
 import { hangingFile } from '../fixtures/fifo.js';
 import { eventually } from '../fixtures/eventually.js';
 import { Host } from '../fixtures/host.js';
@@ -43,9 +44,11 @@ test('stop replaces a hung supervisor for a graceful shutdown', async () => {
   await host.run('start');
   await host.awaitScore('10000');
   const { supervisor } = await host.record();
+  const wasForcedOff = watchForcedOff(host.paths);
   send('SIGSTOP', supervisor);
   expect(await host.run('stop', { OCF_RESKEY_CRM_meta_timeout: '120000' })).toMatchObject({ code: 0 });
   expect(await engineCommands(host)).toEqual(['press-power-button', 'stop']);
+  expect(wasForcedOff()).toBe(false);
   expect(supervisor && isAlive(supervisor)).toBe(false);
 });
 
@@ -146,10 +149,12 @@ test.each(['freeze', 'ack'])(
 
 test('a guest that ignores the power button is forced off in time', async () => {
   const host = await Host.create({ status: protectedPrimary, deaf: true });
-  await host.run('start');
+  await host.run('start', { OCF_RESKEY_log_level: 'error' });
   await host.awaitScore('10000');
   const { engine } = await host.record();
+  const wasForcedOff = watchForcedOff(host.paths);
   expect(await host.run('stop', { OCF_RESKEY_CRM_meta_timeout: '26000' })).toMatchObject({ code: 0 });
+  expect(wasForcedOff()).toBe(true);
   expect(await engineCommands(host)).toEqual(['press-power-button', 'stop']);
   expect(engine && isAlive(engine)).toBe(false);
 });

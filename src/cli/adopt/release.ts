@@ -26,7 +26,8 @@ import { SHUT_OFF } from './report.js';
 import { readSaved, savedPath } from './saved-definition.js';
 import { refuse, Session, type SessionOptions } from './session.js';
 import { describeStep, type Step } from './step.js';
-import { describeShutdownLimit, shutdownLimitOf, watchForcedOff } from './stop-limit.js';
+import { watchForcedOff } from '../../state/forced-off.js';
+import { describeShutdownLimit, shutdownLimitOf } from './stop-limit.js';
 import { lastParameters } from './survey-copies.js';
 import { isUnmanaged, virtualDomains } from './virtual-domain.js';
 
@@ -114,7 +115,7 @@ export async function returnToLibvirt(
     if (plan[stage].length === 0) continue;
     await session.run(plan[stage]);
     if (stage === 'start') break;
-    if (stage === 'stop' && (plan.shutdown_s === 0 || (await wasForcedOff()))) {
+    if (stage === 'stop' && (plan.shutdown_s === 0 || wasForcedOff())) {
       forced_off = true;
       session.say(
         'Warning: Kemari has forced the guest off. Check its file systems and databases after the boot.',

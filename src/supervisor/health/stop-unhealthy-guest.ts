@@ -18,6 +18,8 @@ export interface ShutdownPlan {
   readonly shutdown: number;
   /** The deadline for the whole operation. */
   readonly end: number;
+  /** Runs before the guest is forced off. It must not reject. */
+  readonly onForcedOff?: () => Promise<void>;
 }
 
 /**
@@ -28,7 +30,7 @@ export interface ShutdownPlan {
 export async function stopUnhealthyGuest(
   session: EngineSession,
   log: Logger,
-  { mode, shutdown, end }: ShutdownPlan,
+  { mode, shutdown, end, onForcedOff }: ShutdownPlan,
 ): Promise<EngineStatus | undefined> {
   try {
     if (monotonic() < shutdown) {
@@ -37,6 +39,7 @@ export async function stopUnhealthyGuest(
       if (ended) return ended;
       log.warn('the unhealthy guest did not shut down in time; forcing power off');
     }
+    await onForcedOff?.();
     await session.endGuest();
     return await awaitEnded(session, end);
   } catch (error) {

@@ -11,6 +11,7 @@ import { awaitTarget } from './await-target.js';
 import { demotionAfterPromote } from './omitted-demote.js';
 import { PostponedDemote } from './postponed-demote.js';
 import { reconnectForSwitchover } from './reconnect.js';
+import { recordForcedOff } from '../../state/forced-off.js';
 import type { ShutdownPlan } from '../health/stop-unhealthy-guest.js';
 import type { EngineSession } from '../process/engine-session.js';
 import { offeredScore } from '../model/score-attribute.js';
@@ -179,9 +180,10 @@ export class Demoter {
     engine: EngineStatus,
     until: Demotion,
   ): Promise<'postponed' | undefined> {
-    const { cluster, stateStore } = this.#parts;
+    const { cluster, stateStore, paths } = this.#parts;
     await this.#state.persist(session, engine);
-    const ended = await this.#state.health.stopIfUnhealthy(session, engine, until);
+    const onForcedOff = (): Promise<void> => recordForcedOff(paths);
+    const ended = await this.#state.health.stopIfUnhealthy(session, engine, { ...until, onForcedOff });
     if (ended) {
       await stateStore.saveAfter(ended);
       return;

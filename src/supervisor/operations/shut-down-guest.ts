@@ -56,6 +56,7 @@ async function askDespiteDemote(
  * Gracefully shuts down a guest whose only copy is on this node. The caller stops the engine next, even after an
  * error or timeout.
  * @param isAsked the shutdown request was already sent
+ * @returns whether a guest still runs, so that the caller forces it off
  */
 export async function shutDownGuest(
   session: EngineSession,
@@ -63,7 +64,7 @@ export async function shutDownGuest(
   deadline: number,
   isAsked: boolean,
   mode: ShutdownMode = 'acpi',
-): Promise<void> {
+): Promise<boolean> {
   let hasResumed = false;
   /** @returns false if the local copy is superseded */
   const resume = async (engine: EngineStatus): Promise<boolean> => {
@@ -82,9 +83,9 @@ export async function shutDownGuest(
   };
   try {
     const engine = await session.status();
-    if (PAUSED_SOLE_COPY.includes(engine.state) && !(await resume(engine))) return;
+    if (PAUSED_SOLE_COPY.includes(engine.state) && !(await resume(engine))) return false;
     if (!isAsked) {
-      if (!(await askDespiteDemote(session, engine, mode))) return;
+      if (!(await askDespiteDemote(session, engine, mode))) return false;
       log.info('requested guest shutdown');
     }
     // Pacemaker stops both nodes concurrently. The guest's final output must not wait for a stopped secondary.
@@ -99,9 +100,13 @@ export async function shutDownGuest(
       if (now.state === 'parked' && !hasResumed && (await resume(now))) await askToPowerOff(session, mode);
       await releaseOutput(now);
     };
-    if (await hasPoweredOff(session, mode, deadline, see)) log.info('the guest has powered itself off');
-    else log.warn('the guest did not shut down in time; forcing power off');
+    if (await hasPoweredOff(session, mode, deadline, see)) {
+      log.info('the guest has powered itself off');
+      return false;
+    }
+    log.warn('the guest did not shut down in time; forcing power off');
   } catch (error) {
     log.warn({ error: messageOf(error) }, 'failed to shut down the guest; forcing power off');
   }
+  return true;
 }

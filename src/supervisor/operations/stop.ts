@@ -1,6 +1,7 @@
 import { monotonic } from '../../common/clock.js';
 import { limits } from '../../common/limits.js';
 import type { ShutdownMode } from '../../engine/power-off.js';
+import { recordForcedOff } from '../../state/forced-off.js';
 import { awaitMerge } from '../journal/await-merge.js';
 import { requestEarlyShutdown, shutDownGuest } from './shut-down-guest.js';
 import { stopEngine } from './stop-engine.js';
@@ -49,7 +50,12 @@ export class Stopper {
       store.update({ phase: 'stopping' });
       const { session } = local;
       if (session) {
-        if (shutdownMs > 0 && !wasLost) await shutDownGuest(session, this.#parts, deadline, isAsked, mode);
+        if (
+          shutdownMs > 0 &&
+          !wasLost &&
+          (await shutDownGuest(session, this.#parts, deadline, isAsked, mode))
+        )
+          await recordForcedOff(this.#parts.paths);
         if (!wasLost) await awaitMerge(session, deadline);
         const graceful = await stopEngine(session, this.#parts, local);
         if (graceful) local.noteWritesSettled();
