@@ -9,21 +9,17 @@ use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, 
 use kemari_engine::limits::{PAGE_BYTES, Sizes};
 use kemari_engine::sys::memory::{MemoryFile, SharedMapping};
 use kemari_engine::wire::{
-    Assembler, Base, CompleteTransaction, Content, FrameReader, Outgoing, Progress, SendState,
-    Step, TransactionHeader, page_hash,
+    Assembler, CompleteTransaction, Content, FrameReader, Outgoing, PageBatch, Progress, SendState,
+    Step, TransactionHeader,
 };
 
 /// Encodes the first transaction of a connection.
-fn transaction(capture: &Capture, contents: Contents) -> Vec<u8> {
+fn transaction(capture: &Capture) -> Vec<u8> {
     let mut direction = SendState::new();
     let mut outgoing = Outgoing::new();
     let mut encoder = direction.encoder(&mut outgoing);
     encoder.begin(1, 1, &TransactionHeader::default());
-    encoder.pages(&capture.body, &capture.runs, |number| {
-        let bytes = capture.base(number);
-        let hash = page_hash(bytes);
-        matches!(contents, Contents::Changed).then_some(Base { bytes, hash })
-    });
+    capture.encode_pages(&mut encoder, &mut PageBatch::default());
     encoder.device_state(&capture.body, capture.device_state.clone(), None);
     encoder.outputs([[0x55; 100].as_slice()]);
     encoder.commit();
@@ -58,7 +54,7 @@ fn apply(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("apply");
     for pages in [64, 2500] {
         for contents in Contents::ALL {
-            let wire = transaction(&Capture::new(pages, contents), contents);
+            let wire = transaction(&Capture::new(pages, contents));
             let bytes =
                 usize::try_from(GUEST_PAGES).expect("the value fits the integer type") * PAGE_BYTES;
             let file = MemoryFile::create("applied", bytes).expect("create the RAM file");

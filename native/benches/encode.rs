@@ -7,23 +7,14 @@ use std::hint::black_box;
 use common::{Capture, Contents};
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use kemari_engine::limits::PAGE_BYTES;
-use kemari_engine::wire::{Base, Outgoing, SendState, TransactionHeader, page_hash};
+use kemari_engine::wire::{Outgoing, PageBatch, SendState, TransactionHeader};
 
 fn encode(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("encode");
     for pages in [64, 2500] {
         for contents in Contents::ALL {
             let capture = Capture::new(pages, contents);
-            let hashes: Vec<u64> = (capture.bases.as_chunks::<PAGE_BYTES>().0.iter())
-                .map(page_hash)
-                .collect();
-            let base = |number: u64| {
-                let bytes = capture.base(number);
-                let index =
-                    (bytes.as_ptr() as usize - capture.bases.as_ptr() as usize) / PAGE_BYTES;
-                let hash = hashes[index];
-                matches!(contents, Contents::Changed).then_some(Base { bytes, hash })
-            };
+            let mut batch = PageBatch::default();
             let mut direction = SendState::new();
             let mut outgoing = Outgoing::new();
             let mut epoch = 0;
@@ -34,7 +25,7 @@ fn encode(criterion: &mut Criterion) {
                     outgoing.clear();
                     let mut encoder = direction.encoder(&mut outgoing);
                     encoder.begin(1, epoch, &TransactionHeader::default());
-                    encoder.pages(&capture.body, &capture.runs, base);
+                    capture.encode_pages(&mut encoder, &mut batch);
                     encoder.device_state(&capture.body, capture.device_state.clone(), None);
                     encoder.outputs([[0x55; 100].as_slice()]);
                     encoder.commit();

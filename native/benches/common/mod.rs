@@ -6,12 +6,14 @@
 use std::ops::Range;
 
 use kemari_engine::limits::PAGE_BYTES;
-use kemari_engine::wire::CapturedRun;
+use kemari_engine::wire::{Base, CapturedRun, Encoder, Known, PageBatch, page_hash};
 
 /// Pages of the guest.
 pub const GUEST_PAGES: u64 = 65_536;
 /// Size of a small machine's device state.
 const DEVICE_STATE_BYTES: usize = 24 << 10;
+/// Runs of up to four pages that fill one batch.
+const RUNS_PER_BATCH: usize = 64;
 
 /// The contents of an epoch's dirty pages.
 #[derive(Debug, Clone, Copy)]
@@ -48,6 +50,8 @@ pub struct Capture {
     pub device_state: Range<usize>,
     /// The delta base of each page.
     pub bases: Vec<u8>,
+    /// The hash of each base. Empty unless the secondary has the bases.
+    hashes: Vec<u64>,
 }
 
 impl Capture {
@@ -78,21 +82,39 @@ impl Capture {
             .collect();
         let device_state = body.len()..body.len() + DEVICE_STATE_BYTES;
         body.extend_from_slice(&noise(DEVICE_STATE_BYTES, 3));
+        let hashes = match contents {
+            Contents::Changed => bases.as_chunks().0.iter().map(page_hash).collect(),
+            Contents::New | Contents::Zero => Vec::new(),
+        };
         Self {
             body,
             runs,
             device_state,
             bases,
+            hashes,
         }
     }
 
-    /// The delta base of guest page `number`.
-    pub fn base(&self, number: u64) -> &[u8; PAGE_BYTES] {
-        let number = usize::try_from(number).expect("the value fits the integer type");
-        // Invert the run layout of `new`.
-        let index = number / 12 * 4 + number % 12;
-        let (pages, _) = self.bases.as_chunks();
-        &pages[index]
+    /// Adds the pages to the open transaction, in batches as the primary does.
+    pub fn encode_pages(&self, encoder: &mut Encoder<'_>, batch: &mut PageBatch) {
+        let (pages, bases) = (self.body.as_chunks().0, self.bases.as_chunks().0);
+        for runs in self.runs.chunks(RUNS_PER_BATCH) {
+            batch.restart();
+            for run in runs {
+                for (page, offset) in (run.first_page..).zip(run.body_range().step_by(PAGE_BYTES)) {
+                    let index = offset / PAGE_BYTES;
+                    let known = self.hashes.get(index).map_or(Known::Nothing, |&hash| {
+                        Known::Contents(Base {
+                            bytes: &bases[index],
+                            hash,
+                        })
+                    });
+                    batch.add(page, offset, &pages[index], known, || None);
+                }
+            }
+            batch.seal(&self.body, None);
+            encoder.batch(batch, &self.body);
+        }
     }
 }
 

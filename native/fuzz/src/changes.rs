@@ -4,8 +4,8 @@
 //! device state, whose length the first write decides.
 
 use kemari_engine::wire::{
-    Assembler, Base, CapturedRun, Codec, Content, DeviceBase, DeviceState, FrameReader, Outgoing,
-    Progress, SendState, Step, TransactionHeader, device_state_hash, page_hash,
+    Assembler, Base, Codec, Content, DeviceBase, DeviceState, FrameReader, Known, Outgoing,
+    PageBatch, Progress, SendState, Step, TransactionHeader, device_state_hash, page_hash,
 };
 
 const PAGE_BYTES: usize = 4096;
@@ -29,21 +29,20 @@ pub fn run(data: &[u8]) {
         target[from..to].fill(*value);
     }
     let body = [&page[..], &state].concat();
-    let runs = [CapturedRun {
-        first_page: 3,
-        pages: 1,
-        body_offset: 0,
-    }];
     let (mut direction, mut outgoing, mut wire) = (SendState::new(), Outgoing::new(), Vec::new());
     let mut encoder = direction.encoder(&mut outgoing);
-    encoder.set_codec([None, Some(Codec::Lz4), Some(Codec::Zstd)][data.len() % 3]);
+    let codec = [None, Some(Codec::Lz4), Some(Codec::Zstd)][data.len() % 3];
+    encoder.set_codec(codec);
     encoder.begin(1, 1, &TransactionHeader::default());
-    encoder.pages(&body, &runs, |_| {
-        Some(Base {
-            bytes: &base,
-            hash: page_hash(&base),
-        })
+    let known = Known::Contents(Base {
+        bytes: &base,
+        hash: page_hash(&base),
     });
+    let mut batch = PageBatch::default();
+    batch.restart();
+    batch.add(3, 0, &page, known, || None);
+    batch.seal(&body, codec);
+    encoder.batch(&batch, &body);
     let device_base = DeviceBase {
         bytes: &committed,
         hash: device_state_hash(&committed),

@@ -8,8 +8,8 @@ use std::io::Write;
 use kemari_engine::network::SourceAddress;
 use kemari_engine::role::replica::ReplicaState;
 use kemari_engine::wire::{
-    Base, CapturedRun, Codec, ControlKind, DeviceBase, FrameKind, Outgoing, Progress, SendState,
-    TransactionHeader, addresses, device_state_hash, page_hash, scrub,
+    Base, CapturedRun, Codec, ControlKind, DeviceBase, FrameKind, Known, Outgoing, PageBatch,
+    Progress, SendState, TransactionHeader, addresses, device_state_hash, page_hash, scrub,
 };
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -239,7 +239,7 @@ fn connection(codec: Option<Codec>) -> Vec<u8> {
         encoder.control(ControlKind::Heartbeat, 0, 0, &[]);
     }
     encoder.begin(1, 1, &TransactionHeader::default());
-    encoder.pages(&body, &runs, |_| None);
+    encoder.pages(&body, &runs);
     encoder.device_state(&body, state.clone(), None);
     encoder.outputs([&b"one"[..], &[], &[7; 90]]);
     encoder.commit();
@@ -251,13 +251,24 @@ fn connection(codec: Option<Codec>) -> Vec<u8> {
     let mut encoder = direction.encoder(&mut outgoing);
     encoder.begin(1, 2, &TransactionHeader::default());
     let (pages, _) = before.as_chunks::<PAGE_BYTES>();
-    encoder.pages(&body, &runs, |page| {
-        let bytes = &pages[if page == 9 { 2 } else { 0 }];
-        (page != 3).then(|| Base {
+    let mut batch = PageBatch::default();
+    batch.restart();
+    let (contents, _) = body.as_chunks::<PAGE_BYTES>();
+    for (index, page) in [2, 3, 9].into_iter().enumerate() {
+        let bytes = &pages[index];
+        let base = Base {
             bytes,
             hash: page_hash(bytes),
-        })
-    });
+        };
+        let known = if page == 3 {
+            Known::Nothing
+        } else {
+            Known::Contents(base)
+        };
+        batch.add(page, index * PAGE_BYTES, &contents[index], known, || None);
+    }
+    batch.seal(&body, codec);
+    encoder.batch(&batch, &body);
     let base = &before[state.clone()];
     encoder.device_state(
         &body,

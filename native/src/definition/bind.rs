@@ -34,7 +34,7 @@ pub(super) const MACHINE_KEYS: [&str; 19] = [
 ];
 const INTERFACE_KEYS: [&str; 4] = ["mac", "model", "virtio", "properties"];
 const DISK_KEYS: [&str; 5] = ["serial", "boot_order", "bus", "virtio", "properties"];
-const CDROM_KEYS: [&str; 2] = ["bus", "properties"];
+const CDROM_KEYS: [&str; 3] = ["name", "bus", "properties"];
 const VIDEO_KEYS: [&str; 3] = ["memory_mib", "firmware", "properties"];
 
 /// Returns the machine that runs the peer's guest on this node. The caller must validate it.
@@ -160,7 +160,7 @@ fn disk(device: &Device<'_>) -> Result<Value, DefinitionError> {
 
 fn cdrom(device: &Device<'_>) -> Result<Value, DefinitionError> {
     let theirs = device.theirs;
-    let mut drive = if theirs["replaces"].is_string() {
+    let drive = if theirs["replaces"].is_string() {
         overlay(&json!({}), theirs, &["medium", "replaces"])
     } else if theirs["medium"].is_null() {
         json!({"medium": null})
@@ -168,11 +168,6 @@ fn cdrom(device: &Device<'_>) -> Result<Value, DefinitionError> {
         let missing = || unbound(&format!("the CD-ROM image {}", theirs["medium"]));
         device.counterpart("medium").ok_or_else(missing)?.clone()
     };
-    // Release 0.2.0 sends no names.
-    let ours = device.all_ours.get(device.index);
-    if let Some(name) = theirs.get("name").or_else(|| ours?.get("name")) {
-        drive["name"] = name.clone();
-    }
     Ok(overlay(&drive, theirs, &CDROM_KEYS))
 }
 

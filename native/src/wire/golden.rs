@@ -102,7 +102,7 @@ fn connection() -> Vec<u8> {
         ended: true,
     };
     encoder.begin(7, 41, &opening);
-    encoder.pages(&body, &runs, |_| None);
+    encoder.pages(&body, &runs);
     encoder.device_state(&body, state.clone(), None);
     encoder.disk_writes(&writes());
     encoder.outputs([&b"one"[..], &[], &[7; 90]]);
@@ -114,12 +114,23 @@ fn connection() -> Vec<u8> {
     let mut encoder = direction.encoder(&mut outgoing);
     encoder.begin(7, 42, &opening);
     let first: &[u8; PAGE_BYTES] = before.first_chunk().expect("a page");
-    encoder.pages(&body, &runs, |page| {
-        (page == 2).then(|| Base {
+    let mut batch = PageBatch::default();
+    batch.restart();
+    let (contents, _) = body.as_chunks::<PAGE_BYTES>();
+    for (index, page) in [2, 3, 9].into_iter().enumerate() {
+        let base = Base {
             bytes: first,
             hash: page_hash(first),
-        })
-    });
+        };
+        let known = if page == 2 {
+            Known::Contents(base)
+        } else {
+            Known::Nothing
+        };
+        batch.add(page, index * PAGE_BYTES, &contents[index], known, || None);
+    }
+    batch.seal(&body, None);
+    encoder.batch(&batch, &body);
     let committed = DeviceBase {
         bytes: &before[state.clone()],
         hash: device_state_hash(&before[state.clone()]),

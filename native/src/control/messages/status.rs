@@ -286,7 +286,7 @@ pub struct Status {
     pub engine_id: Uuid,
     /// Version of this engine.
     pub engine_version: String,
-    /// Under KVM, this engine saves and loads the vCPU state that QEMU omits. Absent up to release 0.6.0.
+    /// Under KVM, this engine saves and loads the vCPU state that QEMU omits. A 0.8.0 supervisor reports a hazard without it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub vcpu_records: bool,
     /// Name of the Pacemaker resource.

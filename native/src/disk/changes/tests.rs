@@ -163,6 +163,12 @@ fn released_record_still_loads() {
         Uuid::from_u128(0x63be_efa7_b213_4b2b_ba94_96ee_0318_b020),
         Uuid::from_u128(0xb41e_f34e_2e07_449c_bb36_03ca_1fc3_3f86),
     );
+    check_released_record(
+        "0.8.0",
+        3,
+        Uuid::from_u128(0xd5d0_e993_ee3b_48b7_895f_e0fa_3471_dd8a),
+        Uuid::from_u128(0xc08b_d920_f7bc_4d75_90d7_d12c_4316_9a1a),
+    );
 }
 
 /// The stamp depends on the original image file, so this function gives the released file the stamp of a new image.

@@ -24,17 +24,13 @@ pub(in super::super) struct DeltaFrame {
 
 impl Default for DeltaFrame {
     fn default() -> Self {
-        Self::new()
-    }
-}
-
-impl DeltaFrame {
-    pub(in super::super) fn new() -> Self {
         let mut payload = Vec::with_capacity(MAX_DELTAS_PAYLOAD);
         payload.extend_from_slice(&[0; 4]);
         Self { payload, count: 0 }
     }
+}
 
+impl DeltaFrame {
     /// Empties the frame.
     pub(in super::super) fn restart(&mut self) {
         self.payload.truncate(4);
@@ -173,7 +169,7 @@ mod tests {
                 let end = (at + length).min(PAGE_BYTES);
                 after[at..end].fill(value);
             }
-            let mut frame = DeltaFrame::new();
+            let mut frame = DeltaFrame::default();
             match frame.add(7, base(&before), &after) {
                 Difference::None => {
                     prop_assert_eq!(before, after);
@@ -197,7 +193,7 @@ mod tests {
     fn full_frame_falls_back_to_whole_pages() {
         let (before, mut after) = ([0; PAGE_BYTES], [0; PAGE_BYTES]);
         after[..2000].fill(1);
-        let mut frame = DeltaFrame::new();
+        let mut frame = DeltaFrame::default();
         let full =
             (0..9999).find(|&page| frame.add(page, base(&before), &after) != Difference::Delta);
         assert!(full > Some(100));

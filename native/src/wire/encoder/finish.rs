@@ -22,20 +22,6 @@ impl Encoder<'_> {
         at
     }
 
-    /// Emits all page deltas in one frame, after the whole pages.
-    pub(super) fn finish_deltas(&mut self, epoch_id: EpochId) {
-        let count = u64::from(self.direction.deltas.count());
-        let header_at = self.reserve_header();
-        let Some(payload) = self.direction.deltas.payload() else {
-            self.outgoing.head.truncate(header_at);
-            return;
-        };
-        self.outgoing.head.extend_from_slice(payload);
-        self.finish_bulk(FrameKind::Deltas, epoch_id, header_at, &[], &[]);
-        self.direction.deltas.restart();
-        self.direction.tally.pages += count;
-    }
-
     pub(super) fn finish_outputs(&mut self, epoch_id: EpochId, header_at: usize, count: u32) {
         let payload = &mut self.outgoing.head[header_at + HEADER_BYTES..];
         payload[..4].copy_from_slice(&count.to_le_bytes());

@@ -9,7 +9,6 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::compression::{Codec, PayloadCompressor, PayloadDecompressor};
-use super::deltas::{Base, DeltaFrame};
 use super::device_delta::{self, DeviceBase};
 use super::disk_writes::EncodedEntry;
 use super::frame::FrameKind;
@@ -72,7 +71,6 @@ pub struct SendState {
     open: Option<EpochId>,
     tally: Tally,
     page_frame: PageFrame,
-    deltas: DeltaFrame,
     compressor: PayloadCompressor,
     decompressor: PayloadDecompressor,
 }
@@ -92,7 +90,6 @@ impl SendState {
             open: None,
             tally: Tally::new(),
             page_frame: PageFrame::default(),
-            deltas: DeltaFrame::new(),
             compressor: PayloadCompressor::default(),
             decompressor: PayloadDecompressor::default(),
         }
@@ -145,13 +142,8 @@ impl Encoder<'_> {
             self.direction.open.is_none(),
             "cannot send initial sync pages inside a transaction"
         );
-        self.page_frames(
-            FrameKind::SyncPages,
-            EpochId { generation, epoch },
-            body,
-            runs,
-            |_| None,
-        );
+        let epoch_id = EpochId { generation, epoch };
+        self.page_frames(FrameKind::SyncPages, epoch_id, body, runs);
     }
 
     /// Starts a transaction.
@@ -163,28 +155,19 @@ impl Encoder<'_> {
         let epoch_id = EpochId { generation, epoch };
         self.direction.open = Some(epoch_id);
         self.direction.tally.restart();
-        self.direction.deltas.restart();
         self.counted_frame(FrameKind::Begin, epoch_id, &opening.encode());
     }
 
-    /// Encodes pages of the transaction in as many frames as needed. Zero pages are sent as a flag. Other pages are
-    /// referenced in `body`. If `bases` returns the secondary's committed version of a page, the page may be sent as a
-    /// delta. Pass each page only once.
-    pub fn pages<'b>(
-        &mut self,
-        body: &[u8],
-        runs: &[CapturedRun],
-        bases: impl Fn(u64) -> Option<Base<'b>>,
-    ) {
-        let epoch_id = self.epoch_id();
-        self.page_frames(FrameKind::Pages, epoch_id, body, runs, bases);
+    /// Encodes whole pages of the transaction in as many frames as needed. Zero pages are sent as a flag. Other pages are
+    /// referenced in `body`. Pass each page only once.
+    pub fn pages(&mut self, body: &[u8], runs: &[CapturedRun]) {
+        self.page_frames(FrameKind::Pages, self.epoch_id(), body, runs);
     }
 
     /// Encodes the device state by reference to the nonempty `range` of `body`. If `base` gives the secondary's committed
     /// state, sends a delta unless that exceeds half the state's size.
     pub fn device_state(&mut self, body: &[u8], range: Range<usize>, base: Option<DeviceBase<'_>>) {
         let epoch_id = self.epoch_id();
-        self.finish_deltas(epoch_id);
         assert!(!range.is_empty(), "device state is empty");
         self.direction.tally.device_bytes += range.len() as u64;
         if let Some(base) = base {
@@ -330,7 +313,7 @@ impl Encoder<'_> {
     }
 
     /// Preallocates memory for `pages` whole pages with the current codec, plus a few small frames. Encoding those then
-    /// allocates nothing. This does not cover deltas.
+    /// allocates nothing.
     pub fn reserve_pages(&mut self, pages: usize) {
         let frames = pages / MAX_RAW_PAGES_PER_FRAME + pages / (MAX_RUNS_PER_FRAME - 1) + 2;
         let table = RUN_BYTES * (pages + frames) + frames * (HEADER_BYTES + 4);

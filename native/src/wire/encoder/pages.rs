@@ -2,7 +2,6 @@
 
 use std::mem;
 
-use super::super::deltas::{Base, Difference};
 use super::super::frame::FrameKind;
 use super::super::limits::{HEADER_BYTES, PAGE_BYTES};
 use super::super::page_batch::PageBatch;
@@ -33,13 +32,12 @@ impl Encoder<'_> {
         self.direction.tally.pages += batch.pages();
     }
 
-    pub(super) fn page_frames<'b>(
+    pub(super) fn page_frames(
         &mut self,
         kind: FrameKind,
         epoch_id: EpochId,
         body: &[u8],
         runs: &[CapturedRun],
-        bases: impl Fn(u64) -> Option<Base<'b>>,
     ) {
         let mut header_at = self.open_page_frame();
         for run in runs {
@@ -50,12 +48,6 @@ impl Encoder<'_> {
                 .zip(pages)
             {
                 let zero = is_zero(contents);
-                if !zero
-                    && let Some(base) = bases(page)
-                    && self.direction.deltas.add(page, base, contents) != Difference::Whole
-                {
-                    continue;
-                }
                 if !self
                     .direction
                     .page_frame

@@ -65,21 +65,21 @@ fn whole_pages_and_deltas_reproduce_guest_ram() {
                 has_base.insert(number, based);
             }
             let mut body: Vec<u8> = has_base.keys().flat_map(|number| primary.page(*number)).copied().collect();
-            let runs: Vec<_> = has_base.keys().enumerate().map(|(index, number)| CapturedRun {
-                first_page: *number,
-                pages: 1,
-                body_offset: index * PAGE_BYTES,
-            }).collect();
             let state = body.len()..body.len() + device_state.len();
             body.extend_from_slice(device_state);
             let mut outgoing = Outgoing::new();
             let mut encoder = direction.encoder(&mut outgoing);
             encoder.set_codec(*codec);
             encoder.begin(1, epoch, &TransactionHeader::default());
-            encoder.pages(&body, &runs, |number| has_base[&number].then(|| {
+            let mut batch = PageBatch::default();
+            batch.restart();
+            for (index, (&number, &based)) in has_base.iter().enumerate() {
                 let bytes = secondary.page(number);
-                Base { bytes, hash: page_hash(bytes) }
-            }));
+                let known = if based { Known::Contents(Base { bytes, hash: page_hash(bytes) }) } else { Known::Nothing };
+                batch.add(number, index * PAGE_BYTES, primary.page(number), known, || None);
+            }
+            batch.seal(&body, *codec);
+            encoder.batch(&batch, &body);
             let hash = device_state_hash(&committed);
             encoder.device_state(&body, state, based.then_some(DeviceBase { bytes: &committed, hash }));
             encoder.commit();

@@ -46,7 +46,7 @@ fn large_checkpoints_are_split_and_reassembled() {
     let (mut direction, mut outgoing) = (SendState::new(), Outgoing::new());
     let mut encoder = direction.encoder(&mut outgoing);
     encoder.begin(1, 1, &TransactionHeader::default());
-    encoder.pages(&body, &runs, |_| None);
+    encoder.pages(&body, &runs);
     encoder.device_state(&body, state, None);
     encoder.outputs(packets.iter().map(Vec::as_slice));
     encoder.commit();

@@ -186,7 +186,7 @@ impl Captured {
         let mut encoder = direction.encoder(&mut outgoing);
         encoder.set_codec(self.codec);
         encoder.begin(self.generation, self.epoch, &self.opening);
-        encoder.pages(&body, &runs, |_| None);
+        encoder.pages(&body, &runs);
         let committed = committed_state();
         let base = self.based.then(|| DeviceBase {
             bytes: &committed,

@@ -265,6 +265,8 @@ fn released_bitmaps_still_load() {
     let sixth_tpm_id = "95f289be-dcca-81de-b286-9d8fb19bfde6";
     let seventh_id = "832a714a-a83a-8042-a9c7-d7d463cd5381";
     let seventh_tpm_id = "16a933e6-1262-82c6-bc34-ed3cbbac5f21";
+    let eighth_id = "ff051ce2-9c06-84a0-8a37-87506cc59818";
+    let eighth_tpm_id = "9a8bb0cd-37f0-8434-82fd-4a5ba2f4c9d4";
     for (path, id, bytes, parts, dirty_parts) in [
         ("0.1.0/n1/vda.marks", first_id, 16 << 20, 256, 256),
         ("0.1.0/n2/vda.marks", first_id, 16 << 20, 256, 0),
@@ -288,6 +290,10 @@ fn released_bitmaps_still_load() {
         ("0.7.0/n1/tpm.marks", seventh_tpm_id, 512 << 10, 8, 8),
         ("0.7.0/n2/vda.marks", seventh_id, 1 << 20, 16, 16),
         ("0.7.0/n2/tpm.marks", seventh_tpm_id, 512 << 10, 8, 8),
+        ("0.8.0/n1/vda.marks", eighth_id, 1 << 20, 16, 0),
+        ("0.8.0/n1/tpm.marks", eighth_tpm_id, 512 << 10, 8, 0),
+        ("0.8.0/n2/vda.marks", eighth_id, 1 << 20, 16, 0),
+        ("0.8.0/n2/tpm.marks", eighth_tpm_id, 512 << 10, 8, 8),
     ] {
         let file = fs::read(released.join(path)).expect("read the fixture");
         let (page, bits) = file.split_first_chunk().expect("header page");

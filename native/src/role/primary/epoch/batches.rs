@@ -33,8 +33,7 @@ impl<P: Ports> Checkpoints<'_, P> {
             (staging.staged_pages()).for_each(|(page, _)| encoder.forget_page(page));
         }
         if let Some(link) = self.peer.sender() {
-            link.encoder()
-                .pages(staging.body(), staging.runs(), |_| None);
+            link.encoder().pages(staging.body(), staging.runs());
         }
     }
 
