@@ -53,8 +53,7 @@ export function witnessOf(
 /** Names the node, unless both give the same reason. */
 function whyUnarmed(pair: readonly { node: string; report: WitnessStatus | undefined }[]): string {
   const silent = pair.find(({ report }) => !report);
-  if (silent)
-    return `${silent.node} reports no witness: if this lasts, finish its upgrade (see docs/upgrading.md)`;
+  if (silent) return `${silent.node} reports no witness: if this lasts, run kemari status on ${silent.node}`;
   const reasons = pair.map(({ report }) => report?.reason ?? null);
   if (new Set(reasons).size === 1) return reasons[0] ?? 'the nodes have not finished arming';
   return pair.flatMap(({ node }, at) => (reasons[at] ? [`${node}: ${reasons[at]}`] : [])).join('; ');

@@ -37,7 +37,7 @@ test.each<[string, Record<string, WitnessStatus>, Partial<WitnessStatus> | undef
   ['an unarmed spare node', { n1: ARMED, n2: ARMED, n3: DOWN }, ARMED],
   ['an unarmed replica', { n1: DOWN, n2: ARMED }, { armed: false, reason: 'n1: no witness answers' }],
   ['one reason of both nodes', { n1: DOWN, n2: DOWN }, DOWN],
-  ['an older release', { n2: DOWN }, { reason: expect.stringMatching(/^n1 reports no witness/) as string }],
+  ['a missing report', { n2: DOWN }, { reason: expect.stringMatching(/^n1 reports no witness/) as string }],
   ['a shared disk', { n1: SHARED, n2: ARMED }, SHARED],
 ])('the status of a pair with %s', (_name, reports, expected) => {
   const pair = witnessOf(PROTECTED, new Map(Object.entries(reports)));
