@@ -12,7 +12,6 @@ import { parseSaved } from '../src/cli/adopt/saved-definition.js';
 import { commands, groups } from '../src/cli/commands.js';
 import { overview } from '../src/cli/help.js';
 import { pathsOf, type ResourcePaths } from '../src/common/paths.js';
-import { readDomain } from '../src/domain/read-domain.js';
 import { engineStatus } from '../src/engine/messages.js';
 import { readStoredClaim } from '../src/ownership/claim.js';
 import { exitCodeOf } from '../src/pacemaker/exit-codes.js';
@@ -33,6 +32,7 @@ import { RamMismatches } from '../src/supervisor/health/ram-mismatches.js';
 import { attributeName, NODE_ATTRIBUTES, type AttributeKey } from '../src/common/node-attributes.js';
 import { readWitnessKey } from '../src/witness/key.js';
 import { RELEASES, lostFields, released, releasedPath } from './fixtures/released.js';
+import { readDomain } from './fixtures/read-domain.js';
 
 const readState = (paths: ResourcePaths) => new DurableStore(paths).load();
 const readSettings = ({ state_dir }: ResourcePaths) => readSettingsRecord(state_dir);

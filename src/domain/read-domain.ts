@@ -96,8 +96,3 @@ export function requireVm({ vm, refusals }: DomainReport, file: string): Vm {
     `${location}${fits ? '' : 'refused, run kemari check-config: '}${refusal}`,
   );
 }
-
-/** @throws AgentError bad-config: see `parseDomain` and `requireVm`. */
-export function readDomain(text: string, file: string, allowed: Allowed = {}): Vm {
-  return requireVm(inspectDomain(parseDomain(text, file).root, allowed), file);
-}

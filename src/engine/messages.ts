@@ -253,7 +253,6 @@ export const nothingChangedCodes = [
   'peer-not-outdated',
   'disk-unavailable',
 ] as const;
-export const engineErrorCodes = [...nothingChangedCodes, 'timeout', 'guest-broken', 'engine-failed'] as const;
 
 const envelope = { v: v.literal(1), id: count };
 /** The envelope alone: what `ok` holds is checked against the schema of the command that was sent. */

@@ -12,11 +12,11 @@ import { parseXml } from '../../src/common/xml.js';
 import { readVm } from '../../src/config/read-config.js';
 import { checkRequirements } from '../../src/config/requirements.js';
 import { syncEndpoints } from '../../src/config/sync-endpoints.js';
-import { readDomain } from '../../src/domain/read-domain.js';
 import { exitReasonLine } from '../../src/pacemaker/exit-reason.js';
 import { readParameters } from '../../src/pacemaker/parameters.js';
 import { DurableStore, initialState } from '../../src/state/durable-state.js';
 import { least, withDevices } from '../domain/domains.js';
+import { readDomain } from '../fixtures/read-domain.js';
 
 const RESOURCE = 'customer-db01';
 const [A, B, C] = ['node-a.example.com', 'node-b.example.com', 'node-c.example.com'];

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { inspectXenVm } from '../../src/cli/xen-evidence.js';
-import { readDomain } from '../../src/domain/read-domain.js';
 import { FILE, fixture } from '../domain/domains.js';
+import { readDomain } from '../fixtures/read-domain.js';
 
 test('doctor finds the guest in the files of xendomains and of libvirt', async () => {
   const root = await mkdtemp(join(tmpdir(), 'kemari-xen-'));

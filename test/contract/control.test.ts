@@ -5,14 +5,16 @@ import {
   configureReply,
   demoteReply,
   emptyReply,
-  engineErrorCodes,
   engineEvent,
   engineRequest,
+  nothingChangedCodes,
   promoteReply,
   replyEnvelope,
   statusReply,
 } from '../../src/engine/messages.js';
 import { RELEASES, lostFields, released } from '../fixtures/released.js';
+
+const engineErrorCodes = [...nothingChangedCodes, 'timeout', 'guest-broken', 'engine-failed'] as const;
 
 /** The body of any reply: a command result or an error with a known code. */
 const body = v.union([

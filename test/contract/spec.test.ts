@@ -4,8 +4,8 @@ import { describe, expect, test } from 'vitest';
 import { engineSpec, translate } from '../../src/config/engine-spec.js';
 import { syncEndpoints } from '../../src/config/sync-endpoints.js';
 import { pathsOf } from '../../src/common/paths.js';
-import { readDomain } from '../../src/domain/read-domain.js';
 import { readParameters } from '../../src/pacemaker/parameters.js';
+import { readDomain } from '../fixtures/read-domain.js';
 
 describe.each([
   ['vm1', '../../ocf/examples', 'engine.json', 'shared'],

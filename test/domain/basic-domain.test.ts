@@ -2,9 +2,10 @@
 import { expect, test } from 'vitest';
 import { descendants, type Element } from '../../src/common/xml.js';
 import { isBasicDomain } from '../../src/domain/basic-domain.js';
-import { parseDomain, readDomain } from '../../src/domain/read-domain.js';
+import { parseDomain } from '../../src/domain/read-domain.js';
 import { FILE, fixture, least, withDevices } from './domains.js';
 import { machineOf } from './spec-of.js';
+import { readDomain } from '../fixtures/read-domain.js';
 
 const text = fixture('basic/every-element.xml');
 const rootOf = (xml: string): Element => parseDomain(xml, FILE).root;

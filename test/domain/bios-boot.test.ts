@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { bootsFromLegacyVirtio } from '../../src/domain/devices/bios-boot.js';
-import { readDomain } from '../../src/domain/read-domain.js';
 import { FILE, fixture, noticesOf, withDevices } from './domains.js';
+import { readDomain } from '../fixtures/read-domain.js';
 
 const basic = fixture('basic/vm2.xml');
 const example = readFileSync(new URL('../../ocf/examples/vm2.xml', import.meta.url), 'utf8');

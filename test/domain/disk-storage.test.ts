@@ -1,9 +1,9 @@
 // Network sources, encryption, backing chains, USB disks and I/O limits.
 import { expect, test } from 'vitest';
 import { nameOfSource, secretFilesOf } from '../../src/domain/disk-source.js';
-import { readDomain } from '../../src/domain/read-domain.js';
 import { disk, FILE, noticesOf, refusalsOf, withDevices } from './domains.js';
 import { machineOf } from './spec-of.js';
+import { readDomain } from '../fixtures/read-domain.js';
 
 const UUID = '0a81f5b2-8403-4b23-88d6-21ccc2f80d6f';
 const network = (source: string, inside = '') =>

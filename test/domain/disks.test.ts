@@ -2,11 +2,11 @@
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { readDomain } from '../../src/domain/read-domain.js';
 import { nameOfSource } from '../../src/domain/disk-source.js';
 import type { Vm } from '../../src/domain/vm.js';
 import { disk, FILE, least, refusalsOf, withDevices } from './domains.js';
 import { machineOf } from './spec-of.js';
+import { readDomain } from '../fixtures/read-domain.js';
 
 /** The minimal domain without a kernel. */
 const kernelless = least.replace(/ *<(kernel|initrd)>.*\n/g, '');

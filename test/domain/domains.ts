@@ -3,13 +3,8 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { expect } from 'vitest';
 import { AgentError } from '../../src/common/error.js';
 import { LATEST_VERSION } from '../../src/domain/hardware-version.js';
-import {
-  inspectDomain,
-  parseDomain,
-  readDomain,
-  type Allowed,
-  type DomainReport,
-} from '../../src/domain/read-domain.js';
+import { inspectDomain, parseDomain, type Allowed, type DomainReport } from '../../src/domain/read-domain.js';
+import { readDomain } from '../fixtures/read-domain.js';
 
 export const FILE = '/etc/kemari/vm1.xml';
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { readDomain } from '../../src/domain/read-domain.js';
 import { FILE, inspect, noticesOf, refusalsOf, withDevices } from './domains.js';
 import { machineOf, specOf } from './spec-of.js';
+import { readDomain } from '../fixtures/read-domain.js';
 
 test.each([
   "<graphics type='vnc'><listen type='none'/></graphics>",

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { parseCpuList } from '../../src/domain/machine/host-tuning.js';
-import { readDomain } from '../../src/domain/read-domain.js';
 import { disk, FILE, least, noticesOf, withDevices } from './domains.js';
 import { machineOf } from './spec-of.js';
+import { readDomain } from '../fixtures/read-domain.js';
 
 const tuned = (xml: string, vcpu = '<vcpu>3</vcpu>') => least.replace('<vcpu>1</vcpu>', vcpu + xml);
 

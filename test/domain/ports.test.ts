@@ -2,11 +2,11 @@
 import { expect, test } from 'vitest';
 import { describeInterface } from '../../src/cli/describe-interface.js';
 import { missingForPorts } from '../../src/config/port-support.js';
-import { readDomain } from '../../src/domain/read-domain.js';
 import { hostProbes } from '../../src/host/probes.js';
 import { atImport, hostWithoutQemu, textOf } from '../resolve/fixture.js';
 import { FILE, inspect, least, noticesOf, refusalsOf } from './domains.js';
 import { machineOf } from './spec-of.js';
+import { readDomain } from '../fixtures/read-domain.js';
 
 const ID = '200995d2-7a1b-581f-9c9a-1b4fc61d598d';
 const OVS = "<virtualport type='openvswitch'/>";

@@ -1,8 +1,8 @@
 // Tests the QEMU arguments that <qemu:commandline> may add.
 import { readFile } from 'node:fs/promises';
 import { describe, expect, test } from 'vitest';
-import { readDomain } from '../../src/domain/read-domain.js';
 import { inspect } from './domains.js';
+import { readDomain } from '../fixtures/read-domain.js';
 
 const example = await readFile(new URL('../../ocf/examples/vm1.xml', import.meta.url), 'utf8');
 const NAMESPACE = 'http://libvirt.org/schemas/domain/qemu/1.0';

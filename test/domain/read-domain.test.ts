@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { readDomain } from '../../src/domain/read-domain.js';
 import type { Vm } from '../../src/domain/vm.js';
 import { FILE, least, second, usual } from './domains.js';
+import { readDomain } from '../fixtures/read-domain.js';
 
 test('a minimal domain', () => {
   expect(readDomain(least, FILE)).toEqual({

@@ -2,10 +2,10 @@ import * as v from 'valibot';
 import { pathsOf } from '../../src/common/paths.js';
 import { engineSpec, translate, type EngineSpec } from '../../src/config/engine-spec.js';
 import type { MachineSpec } from '../../src/config/machine-spec.js';
-import { readDomain } from '../../src/domain/read-domain.js';
 import type { Vm } from '../../src/domain/vm.js';
 import { readParameters } from '../../src/pacemaker/parameters.js';
 import { FILE } from './domains.js';
+import { readDomain } from '../fixtures/read-domain.js';
 
 /** The engine.json of a resource vm1. */
 export function specOf(vm: Vm, paths = pathsOf('vm1', {}), libraryDir = '/usr/lib/kemari'): EngineSpec {

@@ -1,9 +1,9 @@
 // Domains of type xen.
 import { expect, test } from 'vitest';
-import { readDomain } from '../../src/domain/read-domain.js';
 import { atImport, hostWithoutQemu } from '../resolve/fixture.js';
 import { FILE, fixture, inspect, noticesOf, withDevices } from './domains.js';
 import { machineOf, specOf } from './spec-of.js';
+import { readDomain } from '../fixtures/read-domain.js';
 
 const converted = fixture('xen/from-native.xml');
 const live = fixture('xen/live.xml');

@@ -1,7 +1,7 @@
 // Descriptions that are not XML, or more than that.
 import { describe, expect, test } from 'vitest';
-import { readDomain } from '../../src/domain/read-domain.js';
 import { FILE, least, refusalOf, usual } from './domains.js';
+import { readDomain } from '../fixtures/read-domain.js';
 
 describe('what is not XML, or more than XML', () => {
   test.each([

@@ -16,7 +16,6 @@ import { readSettings } from '../../src/doctor/settings.js';
 import { engineSpec } from '../../src/config/engine-spec.js';
 import { engineExitError, readExitReason } from '../../src/engine/exit-reason.js';
 import { engineEvent, engineRequest, replyEnvelope, statusReply } from '../../src/engine/messages.js';
-import { readDomain } from '../../src/domain/read-domain.js';
 import { attributesOfNodes, parseCib } from '../../src/pacemaker/cib.js';
 import { readClusterStatus } from '../../src/pacemaker/cluster-status.js';
 import { parameterList, readParameters } from '../../src/pacemaker/parameters.js';
@@ -30,6 +29,7 @@ import { supervisorRequest } from '../../src/supervisor/client/protocol.js';
 import { mutate, random } from '../fixtures/mutate.js';
 import { sampleRequests, serveMutant } from '../libvirt/fuzz-target.js';
 import { answerMutant, authenticateMutant, sampleDatagrams, sampleMessages } from '../witness/fuzz-target.js';
+import { readDomain } from '../fixtures/read-domain.js';
 
 const seed = Number(process.env['KEMARI_TEST_SEED'] ?? Date.now() % 1_000_000);
 const mutants = 400;

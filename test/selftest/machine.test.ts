@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { readDomain } from '../../src/domain/read-domain.js';
 import { testMachine } from '../../src/selftest/machine.js';
+import { readDomain } from '../fixtures/read-domain.js';
 
 const DOMAIN = `<domain type='kvm'><name>vm1</name><uuid>6f1c1d2e-3a4b-4c5d-8e6f-7a8b9c0d1e2f</uuid>
   <memory unit='GiB'>64</memory><vcpu cpuset='0'>8</vcpu>

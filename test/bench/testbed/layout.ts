@@ -3,9 +3,9 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathsOf } from '../../../src/common/paths.js';
 import { translate, type EngineSpec } from '../../../src/config/engine-spec.js';
-import { readDomain } from '../../../src/domain/read-domain.js';
 import { readParameters } from '../../../src/pacemaker/parameters.js';
 import { PROJECT } from '../../lab/project.js';
+import { readDomain } from '../../fixtures/read-domain.js';
 
 /** A device costs more per checkpoint once its driver is active. */
 const MODULES = 'ahci,xhci-pci,usbhid,hid-generic,virtio_console';

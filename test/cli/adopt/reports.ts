@@ -1,9 +1,9 @@
 // Node reports for the tests of the plans.
 import type { LibvirtDomain } from '../../../src/cli/adopt/report.js';
 import { describeStep, type Step } from '../../../src/cli/adopt/step.js';
-import { readDomain } from '../../../src/domain/read-domain.js';
 import { initialState, type DurableState } from '../../../src/state/durable-state.js';
 import { domainXml } from '../../lab/kemari/domain.js';
+import { readDomain } from '../../fixtures/read-domain.js';
 
 export const DISK = '/images/vm1.img';
 export const XML = domainXml({ disk: { source: DISK } });

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { removableIn } from '../../../src/cli/adopt/survey-copies.js';
-import { readDomain } from '../../../src/domain/read-domain.js';
 import { DISK, VM, XML } from './reports.js';
+import { readDomain } from '../../fixtures/read-domain.js';
 
 test('a release keeps a disk in the state directory, also behind a symbolic link', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'kemari-release-'));
