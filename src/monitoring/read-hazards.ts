@@ -48,13 +48,13 @@ export async function readHazards({ cluster, vms }: Overview): Promise<Hazards> 
   );
 }
 
-/** Reports a local instance from before release 0.8.0, which is the first to report `replica_read_errors`. Pure. */
+/** Reports a local instance from before release 0.8.0. Pure. */
 export function unsupportedRelease(
   resource: string,
   { node = 'this node', engine }: InstanceStatus,
   { vms }: Pick<ClusterStatus, 'vms'>,
 ): Hazard[] {
-  if (!engine || engine.replica_read_errors !== undefined) return [];
+  if (!engine || !/^0\.[0-7]\./.test(engine.engine_version)) return [];
   const clone = vms.find(({ id }) => id === resource)?.clone ?? resource;
   return [
     {

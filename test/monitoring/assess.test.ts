@@ -530,6 +530,9 @@ test('an instance from before release 0.8.0 is shown, and has a hazard with the 
     },
   ]);
   expect(unsupportedRelease('vm1', current, cluster())).toEqual([]);
+  // A restarted supervisor of the installed release fills in the missing fields.
+  const restarted = { ...current, engine: { ...current.engine, engine_version: '0.7.0' } };
+  expect(unsupportedRelease('vm1', restarted, cluster())).toHaveLength(1);
 });
 
 test('a secondary that has lost its link does not trust the attributes of the primary', () => {

@@ -127,6 +127,7 @@ export const CORE_SUITE: Suite = {
     `${scenarios('busy')}deferred-stop.test.ts`,
     `${scenarios('busy')}steering.test.ts`,
     `${scenarios('packages')}system-packages.test.ts`,
+    `${scenarios('upgrade')}in-place.test.ts`,
     `${scenarios('upgrade')}last-release.test.ts`,
   ],
   ships_manual: true,
