@@ -54,7 +54,8 @@ function namesOf(cib: Element, resource: Element): string[] {
   return [...ids, ...tags.map(idOf)];
 }
 
-function matches(pattern: string | undefined, id: string): boolean {
+/** A leading "!" inverts an rsc-pattern. Pacemaker ignores an invalid one. */
+export function matchesPattern(pattern: string | undefined, id: string): boolean {
   if (pattern === undefined) return false;
   try {
     return new RegExp(pattern.replace(/^!/, '')).test(id) !== pattern.startsWith('!');
@@ -71,7 +72,8 @@ export function preferencesOf(cib: Element, resource: Element): Preference[] {
       descendants(one, 'resource_ref').some((ref) => names.includes(idOf(ref))),
     );
     const applies =
-      names.includes(attributes.get('rsc') ?? '') || matches(attributes.get('rsc-pattern'), idOf(resource));
+      names.includes(attributes.get('rsc') ?? '') ||
+      matchesPattern(attributes.get('rsc-pattern'), idOf(resource));
     if (!set && !applies) return [];
     const role = set?.attributes.get('role') ?? attributes.get('role');
     return [location, ...children.filter(({ name }) => name === 'rule')]

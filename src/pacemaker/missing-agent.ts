@@ -1,6 +1,7 @@
 // Finds the online nodes on which Pacemaker never runs the resource agent.
 import { descendants, type Element } from '../common/xml.js';
 import type { ClusterView } from './cluster-view.js';
+import { matchesPattern } from './constraints.js';
 import { cibConfiguration } from './tools.js';
 
 /**
@@ -40,16 +41,7 @@ export function isNeverProbed(cib: Element, ids: readonly string[], node: string
 
 function selects(location: Element, id: string): boolean {
   const pattern = location.attributes.get('rsc-pattern');
-  if (pattern !== undefined) return matches(pattern, id);
+  if (pattern !== undefined) return matchesPattern(pattern, id);
   const members = descendants(location, 'resource_ref').map(({ attributes }) => attributes.get('id'));
   return location.attributes.get('rsc') === id || members.includes(id);
-}
-
-/** A leading "!" inverts the pattern. Pacemaker ignores an invalid one. */
-function matches(pattern: string, id: string): boolean {
-  try {
-    return new RegExp(pattern.replace(/^!/, '')).test(id) !== pattern.startsWith('!');
-  } catch {
-    return false;
-  }
 }

@@ -1,7 +1,8 @@
 // witness.json in the run directory: this instance's ticket. It binds a copy in memory, so it need not survive a reboot.
-import { readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { rename, rm, writeFile } from 'node:fs/promises';
 import * as v from 'valibot';
 import { armingState } from './witness-attribute.js';
+import { readRecord } from './read-record.js';
 
 const arming = v.object({
   ...armingState.entries,
@@ -19,9 +20,7 @@ export type Arming = v.InferOutput<typeof arming>;
 const pathIn = (run_dir: string): string => `${run_dir}/witness.json`;
 
 export async function readArming(run_dir: string): Promise<Arming | undefined> {
-  const text = await readFile(pathIn(run_dir), 'utf8').catch(() => '');
-  const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), arming), text);
-  return parsed.success ? parsed.output : undefined;
+  return await readRecord(pathIn(run_dir), arming);
 }
 
 /** @param record undefined deletes the file */

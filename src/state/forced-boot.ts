@@ -1,10 +1,10 @@
 // forced-boot.json: what the last `kemari force-boot` on this node decided.
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
 import { mkdirDurably, writeDurably } from '../common/durable-file.js';
 import type { ResourcePaths } from '../common/paths.js';
 import type { DurableState } from './durable-state.js';
+import { readRecord } from './read-record.js';
 
 export const forcedBoot = v.object({
   /** The generation that the command gave to this node's state.json. */
@@ -25,9 +25,7 @@ const fileOf = ({ state_dir }: ResourcePaths): string => join(state_dir, 'forced
 
 /** Returns undefined if the file is missing or unusable. That is safe: the record only grants permissions. */
 export async function readForcedBoot(paths: ResourcePaths): Promise<ForcedBoot | undefined> {
-  const text = await readFile(fileOf(paths), 'utf8').catch(() => '');
-  const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), forcedBoot), text);
-  return parsed.success ? parsed.output : undefined;
+  return await readRecord(fileOf(paths), forcedBoot);
 }
 
 export async function writeForcedBoot(paths: ResourcePaths, record: ForcedBoot): Promise<void> {

@@ -1,4 +1,4 @@
-// Reads an optional JSON record from the run directory.
+// Reads an optional JSON record from the run directory or the state directory.
 import { readFile } from 'node:fs/promises';
 import * as v from 'valibot';
 

@@ -1,8 +1,9 @@
 // settings.json: which parameter values an instance uses, and why it does not use the others. The supervisor writes it.
 //
 // The copy in the state directory outlives the instance. A later start falls back to it if the configuration is invalid.
-import { readFile, rename, writeFile } from 'node:fs/promises';
+import { rename, writeFile } from 'node:fs/promises';
 import * as v from 'valibot';
+import { readRecord } from './read-record.js';
 
 const endpoint = { address: v.string(), port: v.number() };
 const texts = v.record(v.string(), v.optional(v.string()));
@@ -28,9 +29,7 @@ export type SettingsRecord = v.InferOutput<typeof settingsRecord>;
 
 /** @param directory the run directory or the state directory */
 export async function readSettingsRecord(directory: string): Promise<SettingsRecord | undefined> {
-  const text = await readFile(`${directory}/settings.json`, 'utf8').catch(() => '');
-  const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), settingsRecord), text);
-  return parsed.success ? parsed.output : undefined;
+  return await readRecord(`${directory}/settings.json`, settingsRecord);
 }
 
 export async function writeSettingsRecord(directory: string, record: SettingsRecord): Promise<void> {

@@ -1,7 +1,8 @@
 // The sync endpoint is recorded in the run directory, so that `status` can show it without querying the cluster.
-import { readFile, writeFile } from 'node:fs/promises';
+import { writeFile } from 'node:fs/promises';
 import * as v from 'valibot';
 import type { ResourcePaths } from '../common/paths.js';
+import { readRecord } from './read-record.js';
 
 const syncRecord = v.object({
   address: v.string(),
@@ -21,7 +22,5 @@ export async function writeSyncRecord(paths: ResourcePaths, record: SyncRecord):
 
 /** Returns null if there is no valid record. */
 export async function readSyncRecord(paths: ResourcePaths): Promise<SyncRecord | null> {
-  const text = await readFile(fileOf(paths), 'utf8').catch(() => '');
-  const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), syncRecord), text);
-  return parsed.success ? parsed.output : null;
+  return (await readRecord(fileOf(paths), syncRecord)) ?? null;
 }

@@ -1,7 +1,7 @@
 // `kemari adopt`
 import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from '../../common/clock.js';
-import { AgentError, messageOf, quote } from '../../common/error.js';
+import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { pathsOf, type Environment } from '../../common/paths.js';
 import { diskModeOf } from '../../config/replicated-disks.js';
@@ -15,6 +15,7 @@ import { planTuning } from '../../tune/plan.js';
 import { formatFindings } from '../check-config.js';
 import { formatNotices, section } from '../import-domain.js';
 import { parseBridges, parseDrops } from '../import-options.js';
+import { parseTimeout } from '../timeout-option.js';
 import { collectTuneEvidence } from '../tune-evidence.js';
 import { observe, type AdoptRequest, type Observation } from './adopt-evidence.js';
 import { logAfterHangup, UnfinishedReturn, whileChanging, whilePlanningAdoption } from './guest-state.js';
@@ -47,7 +48,7 @@ export async function adopt(options: AdoptOptions, env: Environment): Promise<nu
   const answers = new Map<string, DiskMode>();
   const request = requestOf(options, answers, env);
   const { resource } = request;
-  const session = await Session.open('adopt', options, env, timeoutOf(options.timeout));
+  const session = await Session.open('adopt', options, env, parseTimeout(options.timeout));
   const start = await whilePlanningAdoption(session, resource, () =>
     begin(session, request, answers, options),
   );
@@ -111,12 +112,6 @@ async function begin(
   session.say(...describePlan(first, steps, options));
   if (!options.dry_run) await session.confirm();
   return { domain: evidence.vm, origin, steps, plan };
-}
-
-function timeoutOf(seconds: string | undefined): number | undefined {
-  if (seconds === undefined) return undefined;
-  if (/^[1-9]\d{0,5}s?$/.test(seconds)) return Number.parseInt(seconds, 10) * 1000;
-  throw new AgentError('refused', `invalid --timeout "${quote(seconds)}": give seconds from 1 to 999999`);
 }
 
 function requestOf(

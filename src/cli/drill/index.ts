@@ -18,6 +18,7 @@ import { readSpec } from '../../state/launch.js';
 import { awaitArming } from '../check-protection.js';
 import { withProgress } from '../progress.js';
 import { parseRemoteShell } from '../rsh-option.js';
+import { parseTimeout } from '../timeout-option.js';
 import { pingNodes, type PingRequest } from './ping-probe.js';
 import { planDrill, type DrillEvidence, type Plan } from './plan.js';
 import { describePlan, describeReport, reportOf, RESULT_CODES, type Report } from './report.js';
@@ -55,7 +56,7 @@ export async function drill(options: DrillOptions, env: Environment): Promise<nu
 
 async function perform(options: DrillOptions, env: Environment): Promise<Report> {
   const { fence, yes, ping: address } = options;
-  const [rsh, timeout_ms] = [parseRemoteShell(options.rsh), timeoutOf(options.timeout)];
+  const [rsh, timeout_ms] = [parseRemoteShell(options.rsh), parseTimeout(options.timeout) ?? limits.drill_ms];
   if (address !== undefined && isIP(address) === 0)
     throw new AgentError('refused', `invalid --ping "${quote(address)}": give the guest's IP address`);
   if (!yes && !isatty(0))
@@ -91,12 +92,6 @@ async function pingRequest(
   const spec = plan.vms[0]?.survivor === local_node ? await readSpec(pathsOf(plan.resource, env)) : undefined;
   const has_macvtap = spec?.machine.interfaces.some(({ port }) => port?.macvtap) ?? false;
   return { address, nodes: pingNodes(plan, local_node, has_macvtap), has_macvtap };
-}
-
-function timeoutOf(seconds: string | undefined): number {
-  if (seconds === undefined) return limits.drill_ms;
-  if (/^[1-9]\d{0,5}s?$/.test(seconds)) return Number.parseInt(seconds, 10) * 1000;
-  throw new AgentError('refused', `invalid --timeout "${quote(seconds)}": give seconds from 1 to 999999`);
 }
 
 async function requirePlan(
