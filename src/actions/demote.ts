@@ -15,7 +15,7 @@ import { destroyOrphanedDomains, noRunDirError, isEngineAlive } from './orphans.
 import { killHungSupervisor, ensureSupervisor } from '../supervisor/client/await-supervisor.js';
 import { restoreSettings } from './complete-settings.js';
 import { contextOf, wasStarted } from './context.js';
-import { isForced, shutdownField } from './shutdown-mode.js';
+import { isForced, shutdownMode } from './shutdown-mode.js';
 import { readStartFailure } from '../pacemaker/workarounds/start-failure.js';
 import { withoutRejected } from './without-rejected.js';
 
@@ -72,7 +72,7 @@ async function requestDemote(
     : Math.max(timeout_ms - limits.end_guest_reserve_ms, Math.floor(timeout_ms / 2));
   await askSupervisor(
     paths.supervisor_socket,
-    { command: 'demote', timeout_ms, shutdown_ms, ...shutdownField(env) },
+    { command: 'demote', timeout_ms, shutdown_ms, shutdown_mode: shutdownMode(env) },
     wait_ms ?? left,
   );
 }

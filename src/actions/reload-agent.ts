@@ -27,7 +27,9 @@ import { withoutRejected } from './without-rejected.js';
 export async function reloadAgent(env: Environment): Promise<number> {
   const { paths } = contextOf(env);
   const budget_ms = actionBudget(env);
-  const deadline = reloadDeadline(budget_ms);
+  // A timeout is a failure, and a busy node needs seconds to start and end an action.
+  // The supervisor also applies the recorded values without a request.
+  const deadline = monotonic() + Math.min(budget_ms / 3, limits.reload_ms);
   try {
     await awaitDeferredStart(paths, deadline);
   } catch {
@@ -48,14 +50,6 @@ export async function reloadAgent(env: Environment): Promise<number> {
   forgetDegraded(paths.run_dir);
   if (isRunByPacemaker(env)) recordReload(paths.run_dir);
   return exitCode.ok;
-}
-
-/**
- * When an action stops waiting for new values. A timeout is a failure, and a busy node needs seconds to start and end an action.
- * The supervisor also applies the recorded values without a request.
- */
-function reloadDeadline(budget_ms: number): number {
-  return monotonic() + Math.min(budget_ms / 3, limits.reload_ms);
 }
 
 /** Waits until the supervisor has applied the recorded parameters. @throws AgentError if it does not answer */

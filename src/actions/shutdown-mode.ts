@@ -13,9 +13,3 @@ export function shutdownMode(env: Environment): ShutdownMode {
   const parsed = parameters.shutdown_mode.kind.parse(env['OCF_RESKEY_shutdown_mode'] ?? '');
   return 'value' in parsed ? parsed.value : 'acpi';
 }
-
-/** The field of a supervisor request that selects the shutdown mode. Without it, the supervisor uses ACPI. */
-export function shutdownField(env: Environment): { readonly shutdown_mode?: ShutdownMode } {
-  const shutdown_mode = shutdownMode(env);
-  return shutdown_mode === 'acpi' ? {} : { shutdown_mode };
-}

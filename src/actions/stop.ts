@@ -22,7 +22,7 @@ import { awaitPacemaker, cancelDeferredStop, deferStop } from './deferred-stop.j
 import { demoteWithoutAction } from './demote.js';
 import { nodeOf } from './node.js';
 import { planStop, shutdownTime, type StopPlan } from './plan-stop.js';
-import { isForced, shutdownField, shutdownMode } from './shutdown-mode.js';
+import { isForced, shutdownMode } from './shutdown-mode.js';
 import { clearStartFailure } from '../pacemaker/workarounds/start-failure.js';
 import { withoutRejected } from './without-rejected.js';
 import { startStateWriter } from './offline/state-process.js';
@@ -94,7 +94,8 @@ async function stopGracefully(
     await demoteWithoutAction(lacksDemote ? 'stop' : 'early-stop', env, plan.graceful_until_ms / 2);
   const left = began + plan.graceful_until_ms - monotonic();
   const shutdown_ms = isForced(env) ? 0 : shutdownTime(plan, left);
-  await askSupervisor(paths.supervisor_socket, { command: 'stop', shutdown_ms, ...shutdownField(env) }, left);
+  const request = { command: 'stop', shutdown_ms, shutdown_mode: shutdownMode(env) } as const;
+  await askSupervisor(paths.supervisor_socket, request, left);
   const { supervisor } = await readProcessRecord(paths);
   if (supervisor)
     await awaitExit([supervisor], Math.min(limits.status_ms, began + plan.kill_at_ms - monotonic()));

@@ -85,7 +85,7 @@ function vncOf({ address, port, has_password, password_expires_s }: Vnc): Machin
   };
 }
 
-/** Unused optional fields are left out, so the spec of a basic domain stays readable for older releases. */
+/** Unused optional fields are left out. */
 function machineOf(vm: Vm, values: ParameterValues, paths: ResourcePaths): MachineSpec {
   const copied = replicatedDisks(vm, values);
   return {

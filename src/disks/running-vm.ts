@@ -17,7 +17,7 @@ export async function diskSocketOf(paths: ResourcePaths): Promise<string> {
   if (existsSync(socket)) return socket;
   throw new AgentError(
     'refused',
-    `the engine of ${paths.resource} does not serve its disks: it is changing its role, or predates this command`,
+    `the engine of ${paths.resource} does not serve its disks: it is changing its role; try again`,
   );
 }
 

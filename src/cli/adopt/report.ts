@@ -7,7 +7,7 @@ const candidate = v.object({
   /** The imported domain XML. */
   xml: v.string(),
   qemu_commandline: v.boolean(),
-  /** Release 0.7.0 lacks this, and cannot read the reply. */
+  /** A node refuses a request of another revision, because the sender could not read its reply. */
   revision: v.literal(2),
   /** The files whose digests the report includes. */
   files: v.array(v.string()),

@@ -4,12 +4,11 @@ import { AgentError } from '../../common/error.js';
 import { printable } from '../../common/printable.js';
 import { writeAll } from '../../common/write-all.js';
 import { EngineRefusal, withEngine, type EngineClient } from '../../engine/client.js';
-import { engineTooOld, type LocalGuest } from './local-guest.js';
+import type { LocalGuest } from './local-guest.js';
 
 const PROGRESS_INTERVAL_MS = 10_000;
 
 export interface DriveRequest {
-  readonly command: 'resize' | 'media';
   /** Completes "failed to". */
   readonly goal: string;
   /** Explains a long wait. */
@@ -20,7 +19,7 @@ export interface DriveRequest {
 /** Sends the request and waits until both nodes have the change. @throws AgentError */
 export async function changeDrive(
   { paths, engine }: LocalGuest,
-  { command, goal, activity, send }: DriveRequest,
+  { goal, activity, send }: DriveRequest,
 ): Promise<void> {
   const began = monotonic();
   const progress = setInterval(() => {
@@ -30,8 +29,6 @@ export async function changeDrive(
     await withEngine(paths.engine_socket, send);
   } catch (error) {
     if (!(error instanceof AgentError)) throw error;
-    if (error instanceof EngineRefusal && error.engine_code === 'bad-request')
-      throw engineTooOld(command, paths.resource);
     const message =
       error instanceof EngineRefusal && error.nothing_changed
         ? `failed to ${goal}: ${error.message}`

@@ -5,7 +5,7 @@ import { execa } from 'execa';
 import { AgentError } from '../../common/error.js';
 import { libraryDir, type Environment } from '../../common/paths.js';
 import { writeAll } from '../../common/write-all.js';
-import { engineTooOld, localPrimary, requireLocalGuest } from './local-guest.js';
+import { localPrimary, requireLocalGuest } from './local-guest.js';
 
 /** The exit code of `kemari-engine console` when the other end has closed the session. */
 const DISCONNECTED = 4;
@@ -15,7 +15,11 @@ export async function attachConsole(name: string, env: Environment): Promise<num
   const { paths, engine } = await requireLocalGuest('console', name, env);
   const { resource } = paths;
   const socket = join(paths.run_dir, `console-${engine.qemu_pid}.sock`);
-  if (!existsSync(socket)) throw engineTooOld('console', resource);
+  if (!existsSync(socket))
+    throw new AgentError(
+      'not-running',
+      `${resource} has no console here: check kemari status, and try again`,
+    );
   writeAll(2, `Connected to the console of ${resource}. Press Enter for a prompt, and Ctrl-] to leave.\n`);
   const session = await execa(join(libraryDir(env), 'kemari-engine'), ['console', '--socket', socket], {
     stdio: 'inherit',

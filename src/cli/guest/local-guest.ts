@@ -50,11 +50,3 @@ export async function primaryNode(resource: string): Promise<string | undefined>
   const states = await queryAttributes(attributeName('node_state', resource));
   return [...states].find(([, state]) => parseNodeState(state)?.role === 'primary')?.[0];
 }
-
-/** The error for a command that the running engine does not implement. */
-export function engineTooOld(command: string, resource: string): AgentError {
-  return new AgentError(
-    'refused',
-    `${resource} runs under a Kemari version without "${command}": move the guest to an upgraded node`,
-  );
-}

@@ -26,7 +26,6 @@ export async function media(
   const path = file === undefined ? null : resolve(file);
   const drive = `${quote(target)} of ${guest.paths.resource}`;
   await changeDrive(guest, {
-    command: 'media',
     goal: `change the medium in ${drive}`,
     activity: 'waiting for both nodes',
     send: (engine) => engine.changeMedium(target, path, force),

@@ -34,7 +34,6 @@ export async function resize(name: string, target: string, size: string, env: En
   const bytes = given.bytes + (given.is_relative ? before : 0);
   const { resource } = guest.paths;
   await changeDrive(guest, {
-    command: 'resize',
     goal: `resize ${quote(target)} of ${resource}`,
     activity: `preparing ${formatBytes(Math.max(bytes - before, 0))} of storage on each node`,
     send: (engine) => engine.resizeDisk(target, bytes),

@@ -1,13 +1,13 @@
 // `kemari reboot` and `kemari reset`. QEMU keeps running, so the replica stays valid.
 import { shutdownMode } from '../../actions/shutdown-mode.js';
 import { AgentError, quote } from '../../common/error.js';
-import type { Environment, ResourcePaths } from '../../common/paths.js';
+import type { Environment } from '../../common/paths.js';
 import { writeAll } from '../../common/write-all.js';
-import { EngineRefusal, withEngine, type EngineClient } from '../../engine/client.js';
+import { withEngine } from '../../engine/client.js';
 import type { ShutdownMode } from '../../engine/power-off.js';
 import { recordedParameters } from '../../pacemaker/workarounds/parameter-record.js';
 import { parameters } from '../../pacemaker/parameters.js';
-import { engineTooOld, requireLocalGuest } from './local-guest.js';
+import { requireLocalGuest } from './local-guest.js';
 
 export async function reboot(
   name: string,
@@ -17,14 +17,14 @@ export async function reboot(
   const given = modeOption === undefined ? undefined : parseMode(modeOption);
   const { paths } = await requireLocalGuest('reboot', name, env);
   const mode = given ?? shutdownMode(recordedParameters(paths.run_dir));
-  await send('reboot', paths, (engine) => engine.rebootGuest(mode === 'agent'));
+  await withEngine(paths.engine_socket, (engine) => engine.rebootGuest(mode === 'agent'));
   writeAll(1, `${paths.resource} was asked to shut down. It boots again as soon as it is off.\n`);
   return 0;
 }
 
 export async function reset(name: string, env: Environment): Promise<number> {
   const { paths } = await requireLocalGuest('reset', name, env);
-  await send('reset', paths, (engine) => engine.resetGuest());
+  await withEngine(paths.engine_socket, (engine) => engine.resetGuest());
   writeAll(1, `${paths.resource} was reset.\n`);
   return 0;
 }
@@ -33,17 +33,4 @@ function parseMode(text: string): ShutdownMode {
   const parsed = parameters.shutdown_mode.kind.parse(text);
   if ('value' in parsed) return parsed.value;
   throw new AgentError('unknown-command', `--mode is "${quote(text)}": use acpi or agent`);
-}
-
-async function send(
-  command: string,
-  { engine_socket, resource }: ResourcePaths,
-  request: (engine: EngineClient) => Promise<void>,
-): Promise<void> {
-  try {
-    await withEngine(engine_socket, request);
-  } catch (error) {
-    const isUnknown = error instanceof EngineRefusal && error.engine_code === 'bad-request';
-    throw isUnknown ? engineTooOld(command, resource) : error;
-  }
 }

@@ -25,11 +25,7 @@ export function nodeHypervisor(env: Environment): Hypervisor {
   const configuredMode = (domain: Domain) => shutdownMode(recordedParameters(pathsFor(domain).run_dir));
   const change = (work: () => Promise<void>) => work().finally(() => inventory.invalidate());
   const command = (domain: Domain, send: (engine: EngineClient) => Promise<void>) =>
-    change(() => withEngine(pathsFor(domain).engine_socket, send)).catch((error: unknown) => {
-      if (!(error instanceof EngineRefusal) || error.engine_code !== 'bad-request') throw error;
-      const why = `${domain.name} runs under a Kemari version without this command`;
-      throw new LibvirtError('failed', `${why}: move the guest to an upgraded node`);
-    });
+    change(() => withEngine(pathsFor(domain).engine_socket, send));
 
   return {
     nodeName,

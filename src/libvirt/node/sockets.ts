@@ -22,7 +22,7 @@ const usageReply = v.object({
   ),
 });
 
-/** Empty if the engine has no disks, has just changed its role, or is of a release without counters. */
+/** Empty if the engine has no disks, or has just changed its role. */
 export async function diskUsage(paths: ResourcePaths): Promise<Map<string, DiskUsage>> {
   const names = (await readRunningDefinition(paths))?.disks ?? [];
   if (names.length === 0) return new Map();

@@ -61,7 +61,7 @@ export function readStatus(details: Message): SupervisorStatus {
     monitor: {
       code,
       recurring,
-      // A supervisor of an older version omits this field.
+      // The supervisor omits this field if it equals `code`.
       first: typeof first === 'number' ? first : code,
       reason: typeof reason === 'string' ? reason : null,
     },

@@ -11,11 +11,6 @@ import type { SupervisorParts } from '../cluster/parts.js';
 export type LiveEngineParts = Pick<SupervisorParts, 'paths' | 'launch' | 'log'>;
 export type LinkSpec = Pick<EngineSpec, 'listen' | 'peers' | 'transport' | 'rdma'>;
 
-/** The reason for rejecting a change that a process of an earlier release cannot apply. */
-export function olderReleaseReason(node: string): string {
-  return `${node} runs an older release: once the guest is protected, put ${node} in standby and back`;
-}
-
 /**
  * Changes the settings of the running engine, and keeps engine.json and launch.json equal to them. A method sends
  * nothing if its settings are unchanged. The caller serializes the calls.
@@ -84,7 +79,8 @@ export class LiveEngine {
     const { paths, launch } = this.#parts;
     await withEngine(paths.engine_socket, send).catch((error: unknown) => {
       const isUnknown = error instanceof EngineRefusal && /unknown (variant `set-|field)/.test(error.message);
-      throw isUnknown ? new AgentError('refused', olderReleaseReason(launch.node)) : error;
+      const remedy = `once the guest is protected, put ${launch.node} in standby and back`;
+      throw isUnknown ? new AgentError('refused', `${launch.node} runs an older release: ${remedy}`) : error;
     });
   }
 

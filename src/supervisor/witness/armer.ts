@@ -200,7 +200,7 @@ export class Armer {
     if (!next)
       this.#obstacle = report
         ? (report.reason ?? undefined)
-        : `${peer} does not use a witness: upgrade Kemari there`;
+        : `${peer} has no witness report: run kemari status there`;
     // A released node repeats its consent for as long as the peer may need it.
     const isNeeded = (one: Arming) =>
       isBound(theirs) ||

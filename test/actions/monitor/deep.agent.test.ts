@@ -86,10 +86,10 @@ test('a guest that QEMU stopped fails the monitor, and demote shuts it down', as
   expect(await engineCommands(host)).toEqual(['press-power-button']);
 });
 
-test('an older or busy engine does not fail the monitor', async () => {
+test('an engine that refuses the check or is busy does not fail the monitor', async () => {
   const refuse = { 'check-guest': { code: 'bad-request', message: 'unknown variant' } };
-  const older = await started(protectedPrimary, { refuse });
-  expect(await older.run('monitor', level10)).toMatchObject({ code: 8 });
+  const refusing = await started(protectedPrimary, { refuse });
+  expect(await refusing.run('monitor', level10)).toMatchObject({ code: 8 });
   const busy = await started(protectedPrimary, { mute: 'check-guest' });
   expect(await busy.run('monitor', { ...level10, OCF_RESKEY_CRM_meta_timeout: '8000' })).toMatchObject({
     code: 8,
