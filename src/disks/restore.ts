@@ -126,7 +126,7 @@ async function writeDisks(
     const total = targets.reduce((sum, { image }) => sum + image.bytes, 0);
     let done = 0;
     for (const { image, ...disk } of targets) {
-      await writeImage(image.source, disk, signal, (share) => {
+      await writeImage(image, disk, signal, (share) => {
         report.progress('Restoring', done + share * image.bytes, total);
       });
       done += image.bytes;

@@ -18,6 +18,7 @@ import type { NamedDisk } from './configured-vm.js';
 /** qemu-img times the LUKS key derivation, and fails if the kernel has charged it no clock tick. */
 const CALIBRATION_ERROR = 'Unable to get accurate CPU usage';
 const CALIBRATION_RETRIES = 20;
+const SECTOR_BYTES = 512;
 
 /** The path of an image file that does not exist yet. */
 function missingFile(disk: NamedDisk): string | undefined {
@@ -32,20 +33,24 @@ function failure(
   return new AgentError('refused', `${what}: ${result.stderr === '' ? result.shortMessage : result.stderr}`);
 }
 
+/** @throws AgentError refused if the disk is unreachable or in use */
+async function sizeOf(disk: NamedDisk): Promise<number> {
+  const args = infoArguments(locationOf(disk));
+  const result = await execa('qemu-img', args, { reject: false, timeout: limits.action_ms });
+  if (result.failed)
+    throw failure(
+      `failed to open ${nameOfSource(disk.source)}; if the image is damaged, rename it and repeat the restore`,
+      result,
+    );
+  return v.parse(v.object({ 'virtual-size': v.number() }), JSON.parse(result.stdout))['virtual-size'];
+}
+
 /** Changes nothing. @throws AgentError refused if the disk is unreachable, in use or smaller than `bytes` */
 export async function checkTarget(disk: NamedDisk, bytes: number): Promise<void> {
   await checkSecrets([disk]);
   if (missingFile(disk) !== undefined) return;
   await checkDiskAccess([disk]);
-  const target = nameOfSource(disk.source);
-  const args = infoArguments(locationOf(disk));
-  const result = await execa('qemu-img', args, { reject: false, timeout: limits.action_ms });
-  if (result.failed)
-    throw failure(
-      `failed to open ${target}; if the image is damaged, rename it and repeat the restore`,
-      result,
-    );
-  const size = v.parse(v.object({ 'virtual-size': v.number() }), JSON.parse(result.stdout))['virtual-size'];
+  const [target, size] = [nameOfSource(disk.source), await sizeOf(disk)];
   if (size < bytes)
     throw new AgentError('refused', `${target} has ${size} bytes, but the backup needs ${bytes}: grow it`);
 }
@@ -76,12 +81,12 @@ export async function createMissingImage(disk: NamedDisk, bytes: number): Promis
 }
 
 /**
- * Overwrites the disk in place. `is_new` means that its image was never written.
- * @param image a `json:` name that states the format
+ * Overwrites the whole disk in place. `is_new` means that its image was never written.
+ * @param image its `source` is a `json:` name that states the format
  * @throws AgentError refused
  */
 export async function writeImage(
-  image: string,
+  image: { readonly source: string; readonly bytes: number },
   disk: NamedDisk & { readonly is_new: boolean },
   signal: AbortSignal,
   onProgress: (share: number) => void,
@@ -92,12 +97,20 @@ export async function writeImage(
   // A new image shows the data of its base, and a new LUKS payload decrypts to random data.
   const isZero = disk.is_new && !disk.backing && !(disk.encryption && disk.format === 'raw');
   if (isZero) how.push('--target-is-zero');
-  const child = execa('qemu-img', ['convert', ...how, image, ...imageArguments(locationOf(disk), '-O')], {
-    reject: false,
-    stdin: 'ignore',
-    buffer: { stdout: false },
-    cancelSignal: signal,
-  });
+  // A disk that has grown since the backup must not keep its later data. qemu-img joins its sources in whole sectors.
+  const size = (await sizeOf(disk)) - Math.ceil(image.bytes / SECTOR_BYTES) * SECTOR_BYTES;
+  const zeros = { driver: 'raw', file: { driver: 'null-co', size, 'read-zeroes': true } };
+  const sources = size > 0 ? [image.source, `json:${JSON.stringify(zeros)}`] : [image.source];
+  const child = execa(
+    'qemu-img',
+    ['convert', ...how, ...sources, ...imageArguments(locationOf(disk), '-O')],
+    {
+      reject: false,
+      stdin: 'ignore',
+      buffer: { stdout: false },
+      cancelSignal: signal,
+    },
+  );
   child.stdout.on('data', (chunk: Buffer) => {
     const percent = /\(([\d.]+)\/100%\)\s*$/.exec(chunk.toString())?.[1];
     if (percent !== undefined) onProgress(Number(percent) / 100);
