@@ -19,7 +19,9 @@ export async function peerStates({ paths, node, values }: ConfiguredVm): Promise
   const peers = (await nodesOf(values)).filter((name) => name !== node);
   const published = await queryAttributes(attributeName('node_state', paths.resource));
   const states = new Map(peers.map((peer) => [peer, parseNodeState(published.get(peer))]));
-  return withoutVotingNodes(states, await readVotingNodes(paths));
+  // `kemari invalidate` must work with a damaged state.json. The other commands report the damage themselves.
+  const durable = await new DurableStore(paths).load().catch(() => undefined);
+  return withoutVotingNodes(states, await readVotingNodes(paths), node, durable);
 }
 
 /** The nodes that have an inconsistent disk replica. */

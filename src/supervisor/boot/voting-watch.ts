@@ -33,16 +33,18 @@ export class VotingWatch {
   readonly #updates = new SerialQueue();
   /** Undefined until the record has been read. */
   #nodes: readonly string[] | undefined;
+  /** The states of all peers at the last update. */
+  #peers: NodeStates;
   #askedAt = -Infinity;
 
   constructor(parts: SupervisorParts) {
     this.#parts = parts;
+    this.#peers = new Map(parts.launch.peers.map((node) => [node, undefined]));
   }
 
   /** The peers that are not voting-only nodes, as of the last update. */
   get others(): readonly string[] {
-    const { peers } = this.#parts.launch;
-    return peers.length < 2 ? peers : peers.filter((node) => !this.#nodes?.includes(node));
+    return [...this.#withoutVotingNodes().keys()];
   }
 
   /**
@@ -57,7 +59,13 @@ export class VotingWatch {
     const isProven = excludesSilentNodes(launch.node, stateStore.known(), peers);
     const found = isProven ? await this.#findWithoutAgent(unexplained) : [];
     await this.#update((nodes) => [...new Set([...nodes, ...found])].filter((node) => !published.has(node)));
-    return withoutVotingNodes(peers, this.#nodes ?? []);
+    this.#peers = peers;
+    return this.#withoutVotingNodes();
+  }
+
+  #withoutVotingNodes(): NodeStates {
+    const { launch, stateStore } = this.#parts;
+    return withoutVotingNodes(this.#peers, this.#nodes ?? [], launch.node, stateStore.known());
   }
 
   /** A node whose engine has connected may receive the disks. Never throws. */
@@ -81,10 +89,11 @@ export class VotingWatch {
 
   /** Reads the file each time, so that a lost record is written again. */
   #update(change: (nodes: readonly string[]) => readonly string[]): Promise<void> {
-    const { paths, log } = this.#parts;
+    const { paths, stateStore, log } = this.#parts;
     return this.#updates.run(async () => {
       const stored = await readVotingNodes(paths);
-      const before = this.#nodes ?? stored;
+      // A node that never had the guest cannot tell a new VM from one whose other nodes have lost their state.
+      const before = this.#nodes ?? (stateStore.known().generation === 0 ? [] : stored);
       const nodes = (this.#nodes = change(before));
       for (const node of nodes.filter((one) => !before.includes(one)))
         log.info({ node }, 'this node has no Kemari and only votes; a cold boot does not wait for it');

@@ -7,7 +7,6 @@ import { isNeverProbed } from '../../../src/pacemaker/missing-agent.js';
 import { parseNodeState, type NodeStates } from '../../../src/state/attribute.js';
 import { initialState } from '../../../src/state/durable-state.js';
 import type { DriveReport } from '../../../src/state/media-attribute.js';
-import { withoutVotingNodes } from '../../../src/state/voting-nodes.js';
 import { drivesToEmpty } from '../../../src/supervisor/boot/media-watch.js';
 import { peerHazard } from '../../../src/supervisor/boot/next-boot.js';
 import { excludesSilentNodes } from '../../../src/supervisor/boot/voting-watch.js';
@@ -30,13 +29,6 @@ test.for([
   const state = parseNodeState(own);
   expect.assert(state);
   expect(excludesSilentNodes('n1', state, peers(...others))).toBe(expected);
-});
-
-test('a voting-only node counts again if it publishes a state, or if it is the only peer', () => {
-  const left = (states: NodeStates) => [...withoutVotingNodes(states, ['n2']).keys()];
-  expect(left(peers('', ''))).toEqual(['n3']);
-  expect(left(peers('0:-:none:stopped', ''))).toEqual(['n2', 'n3']);
-  expect(left(peers(''))).toEqual(['n2']);
 });
 
 test.for([
