@@ -24,6 +24,9 @@ for path; do
 done
 rm -r "$0"`;
 
+const filesOf = (images: readonly string[]): string[] =>
+  images.flatMap((image) => [image, `${image}.kemari-changes`]);
+
 export class Snapshot {
   readonly node: string;
   readonly #lab: Lab;
@@ -37,9 +40,17 @@ export class Snapshot {
   }
 
   /** Saves the images, Kemari's state and the CIB of a node. The node must be on, and its instance may be running. */
-  static async take(lab: Lab, node: string, images: readonly string[]): Promise<Snapshot> {
-    const files = images.flatMap((image) => [image, `${image}.kemari-changes`]);
-    const snapshot = new Snapshot(lab, node, [...files, ...DIRECTORIES]);
+  static take(lab: Lab, node: string, images: readonly string[]): Promise<Snapshot> {
+    return Snapshot.#save(lab, node, [...filesOf(images), ...DIRECTORIES]);
+  }
+
+  /** Like `take`, for a volume that holds only the images. */
+  static ofImages(lab: Lab, node: string, images: readonly string[]): Promise<Snapshot> {
+    return Snapshot.#save(lab, node, filesOf(images));
+  }
+
+  static async #save(lab: Lab, node: string, paths: readonly string[]): Promise<Snapshot> {
+    const snapshot = new Snapshot(lab, node, paths);
     await lab.note(node, 'snapshot');
     await lab.node(node).run(['bash', '-ec', TAKE, snapshot.#store, ...snapshot.#paths]);
     return snapshot;

@@ -1,12 +1,11 @@
 // A node returns from a snapshot, with its image, its state directory and its CIB. The other rollback-*.test.ts have further cases.
 import { describe, expect, test } from 'vitest';
-import { stopSite } from '../../lab/site.js';
-import type { Snapshot } from '../../lab/snapshot.js';
-import { awaitReason, follow, startAlone } from '../admin/boot-steps.js';
+import { awaitReason, follow } from '../admin/boot-steps.js';
 import {
-  IMAGE,
+  enableOn,
   expectAllWrites,
-  expectEqualDisks,
+  expectChoice,
+  forbidReboots,
   moveTo,
   rollBack,
   snapshotOf,
@@ -14,7 +13,6 @@ import {
   startRollbackCluster,
   writeAndClear,
   snapshotOfDisabled,
-  type RollbackCluster,
 } from './rollback-steps.js';
 
 describe('while the guest runs', () => {
@@ -40,44 +38,9 @@ describe('while the guest runs', () => {
 });
 
 describe('if the node has run the guest alone since its rollback', () => {
-  /** The lone node must not power its peer on. */
-  async function startWithoutReboots(): Promise<RollbackCluster> {
-    const cluster = await startRollbackCluster();
-    await cluster.guest.lab.node('n1').run(['pcs', 'property', 'set', 'stonith-action=off']);
-    return cluster;
-  }
-
-  /** @param boot makes the lone node boot the guest */
-  async function expectChoice(
-    cluster: RollbackCluster,
-    snapshot: Snapshot,
-    boot: () => Promise<unknown>,
-  ): Promise<void> {
-    const { guest, blocks } = cluster;
-    const { lab } = guest;
-    const absent = guest.other(snapshot.node);
-    const [common] = await blocks.read();
-    const only_there = await writeAndClear(cluster);
-    await stopSite(lab, 'a power failure');
-    await snapshot.restore();
-    await startAlone(guest, snapshot.node);
-    await boot();
-    await guest.promotedOn(snapshot.node);
-    const only_here = await blocks.write();
-
-    await lab.power.on(absent);
-    const advice = await awaitReason(guest, snapshot.node, 'keeps its disks');
-    expect((await lab.exec(absent, ['kemari', 'status', '--check'])).exit_code).toBe(1);
-    await lab.node(absent).run(['grep', '--quiet', only_there, IMAGE]);
-    await follow(guest, advice);
-    expect(await guest.protected()).toBe(snapshot.node);
-    await moveTo(cluster, absent);
-    expect(await blocks.read()).toEqual([common, '', only_here]);
-    await expectEqualDisks(cluster);
-  }
-
   test('after a forced boot, the other node keeps its disk until the operator follows the advice', async () => {
-    const cluster = await startWithoutReboots();
+    const cluster = await startRollbackCluster();
+    await forbidReboots(cluster);
     const { guest, primary } = cluster;
     await expectChoice(cluster, await snapshotOf(cluster, primary), async () =>
       follow(guest, await awaitReason(guest, primary, 'has not reported its state')),
@@ -85,10 +48,9 @@ describe('if the node has run the guest alone since its rollback', () => {
   });
 
   test('after a boot from a clean state, the other node keeps its disk until the operator follows the advice', async () => {
-    const cluster = await startWithoutReboots();
+    const cluster = await startRollbackCluster();
+    await forbidReboots(cluster);
     const snapshot = await snapshotOfDisabled(cluster);
-    // The snapshot also has the CIB in which the VM is disabled.
-    const enable = ['pcs', 'resource', 'enable', `${cluster.guest.resource}-clone`];
-    await expectChoice(cluster, snapshot, () => cluster.guest.lab.node(snapshot.node).run(enable));
+    await expectChoice(cluster, snapshot, () => enableOn(cluster, snapshot.node));
   });
 });
