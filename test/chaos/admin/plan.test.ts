@@ -28,13 +28,25 @@ test.for([1, 17, 4711])('the first six steps of seed %i include a push and a con
 });
 
 test.for([1, 17, 4711])(
-  'the first 24 steps of seed %i include four rollbacks and four losses of a file',
+  'the first 27 steps of seed %i include four rollbacks and four losses of a file',
   (seed) => {
     const restarted = roundOf(seed, 0)
-      .slice(0, 24)
+      .slice(0, 27)
       .filter(({ restart }) => restart !== undefined);
     for (const kind of ['rollback of', 'loss of a file'])
       expect(restarted.filter(({ fault }) => fault.name.startsWith(kind))).toHaveLength(4);
+  },
+);
+
+// The release gate runs seed 800 for 30 minutes, which is about 40 steps.
+test.for(['clock step', 'disk rollback', 'loss of file times'])(
+  'the first 15 steps of seed 800 include a %s, which --fault selects',
+  (kind) => {
+    const step = roundOf(800, 0)
+      .slice(0, 15)
+      .find(({ fault }) => fault.name.startsWith(kind));
+    expect(step?.restart).toBeDefined();
+    expect(adminStepOf(800, 1, kind)?.fault.name).toBe(step?.fault.name);
   },
 );
 

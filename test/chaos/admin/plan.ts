@@ -1,6 +1,6 @@
 // Derives the steps of `--admin` from the seed. A run consists of rounds. Each round has every kind of action once, in
-// random order, and a few random faults. Pushes, a conflicting VM, rollbacks and losses of a file have fixed places, so that
-// a short run includes them.
+// random order, and a few random faults. Pushes, a conflicting VM, rollbacks, clock steps and losses of files or their times
+// have fixed places, so that a short run includes them.
 import fc from 'fast-check';
 import { SITE_STOPS, type SiteStop } from '../../lab/site.js';
 import { SIDES, otherSide, type Fault, type Side } from '../fault.js';
@@ -17,8 +17,9 @@ import { OTHER_RESOURCE_ACTIONS } from './other-resources.js';
 import { PARAMETER_ACTIONS } from './parameters.js';
 import { PLACEMENT_ACTIONS } from './placement.js';
 import { PUSH, afterPush } from './push.js';
-import { ROLLBACK } from './rollbacks.js';
+import { DISK_ROLLBACK, ROLLBACK } from './rollbacks.js';
 import { STALLS } from './stalls.js';
+import { CLOCK_STEP, FILE_TIMES_LOSS } from './times.js';
 import { UPKEEP_ACTIONS } from './upkeep.js';
 
 export interface AdminStep {
@@ -38,6 +39,8 @@ const PUSH_POSITIONS = [2, 16, 50];
 /** A rollback and the loss of a file precede the seventh other step of a round, and every third one after it. */
 const DAMAGE_START = 6;
 const DAMAGE_PERIOD = 3;
+/** The steps of a round, including that damage, before each group of a clock step, a disk rollback and a loss of file times. */
+const HISTORY_POSITIONS = [11, 26, 106];
 /** A search for a name gives up after this many rounds. */
 const ROUNDS_MAX = 500;
 
@@ -125,16 +128,26 @@ const PUSH_GROUP = fc.tuple(
   held(CONFLICT, 0),
 );
 
+const restarted = (fault: fc.Arbitrary<Action>): fc.Arbitrary<AdminStep> =>
+  fc.record({
+    fault,
+    holds_ms: fc.constant(0),
+    is_planned: fc.constant(false),
+    restart: fc.constantFrom(...SITE_STOPS),
+  });
+
+/** These steps must not change which copy counts as the newest. The clock step comes first, so that the others follow it. */
+const HISTORY_GROUP = fc.tuple(restarted(CLOCK_STEP), restarted(DISK_ROLLBACK), restarted(FILE_TIMES_LOSS));
+
+function withHistoryGroups(steps: readonly AdminStep[]): fc.Arbitrary<AdminStep[]> {
+  return fc
+    .tuple(...HISTORY_POSITIONS.map(() => HISTORY_GROUP))
+    .map((groups) => steps.flatMap((step, at) => [...(groups[HISTORY_POSITIONS.indexOf(at)] ?? []), step]));
+}
+
 /** Adds the steps that damage a node's files. The losses alternate between the nodes, and continue in the next round. */
 function withDamage(steps: readonly AdminStep[], seed: number, round: number): fc.Arbitrary<AdminStep[]> {
   const count = Math.ceil((steps.length - DAMAGE_START) / DAMAGE_PERIOD);
-  const restarted = (fault: fc.Arbitrary<Action>): fc.Arbitrary<AdminStep> =>
-    fc.record({
-      fault,
-      holds_ms: fc.constant(0),
-      is_planned: fc.constant(false),
-      restart: fc.constantFrom(...SITE_STOPS),
-    });
   const pairs = Array.from({ length: count }, (_, index) => {
     const number = round * count + index;
     const loss = fileLoss(number % 2 === 0 ? 'primary' : 'secondary', seed, Math.floor(number / 2));
@@ -157,7 +170,8 @@ export function roundOf(seed: number, number: number, kind = DEFAULT_GUEST): rea
     .map(([steps, ...groups]) =>
       steps.flatMap((step, at) => [...(groups[PUSH_POSITIONS.indexOf(at)] ?? []), step]),
     )
-    .chain((steps) => withDamage(steps, seed, number));
+    .chain((steps) => withDamage(steps, seed, number))
+    .chain(withHistoryGroups);
   // fast-check favours small numbers unless `unbiased` is set.
   return fc.sample(round, { seed: seed * 10_000 + number, numRuns: 1, unbiased: true }).flat();
 }
