@@ -71,7 +71,7 @@ describe('benchmark arguments', () => {
     [['--rounds', '0'], /--rounds needs a positive integer/],
     [['--rounds'], /--rounds needs a positive integer/],
     [['--fast'], /unknown argument --fast; usage: npm run bench/],
-    [['--only'], /--only needs one of: scan, layout, ram-size, disk-reads, pause, echo/],
+    [['--only'], /--only needs one of: scan, layout, ram-size, disk-reads, disk-release, pause, echo/],
     [['--only', 'ech'], /--only needs one of: scan/],
     [['--only', 'echo', '--cluster'], /--only needs one of: cluster-failover, cluster-defaults/],
     [['--kvm', '--only', 'echo'], /--only needs one of: kvm-replies, kvm-writes/],

@@ -4,6 +4,7 @@ import { baseline } from './baseline.js';
 import { cpu } from './cpu.js';
 import { dirty } from './dirty.js';
 import { diskReads } from './disk-reads.js';
+import { diskRelease } from './disk-release.js';
 import { copiedDisk, resync, sharedDisk } from './disks.js';
 import { echo } from './echo.js';
 import { interval, intervalServices } from './interval.js';
@@ -16,7 +17,7 @@ import { ramSize } from './ram-size.js';
 import { scan } from './scan.js';
 import { bulkTransfer, http, redis } from './services.js';
 
-export const STANDALONE: readonly StandaloneBenchmark[] = [scan, layout, ramSize, diskReads];
+export const STANDALONE: readonly StandaloneBenchmark[] = [scan, layout, ramSize, diskReads, diskRelease];
 export const ON_SMALL: readonly GuestBenchmark[] = [pause, echo, cpu, interval, dirty, modes, promote];
 export const ON_DEBIAN: readonly GuestBenchmark[] = [
   bulkTransfer,

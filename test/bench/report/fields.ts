@@ -58,6 +58,7 @@ export const FIELD_NAMES = [
   'copied_sequential_write_ratio',
   'copied_pgbench_ratio',
   'disk_read_replicated_ratio',
+  'disk_fsync_release_ratio',
   'backup_pgbench_ratio',
   'disk_mbps',
   'resync_mbps',
@@ -244,6 +245,13 @@ export const FIELDS: readonly Field[] = [
     unit: '× shared disk',
     measure: 'disk-reads',
     target: { least: 0.9 },
+  },
+  {
+    name: 'disk_fsync_release_ratio',
+    title: 'random writes with fsync, replicated disk',
+    unit: '× the last release',
+    measure: 'disk-release',
+    target: { least: 0.95 },
   },
   {
     ...{ name: 'backup_pgbench_ratio', title: 'pgbench during a backup', unit: '× no backup' },

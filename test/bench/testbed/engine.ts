@@ -45,9 +45,7 @@ export function withPreload(library: string | undefined): string[] {
   return library === undefined ? [] : ['env', `LD_PRELOAD=${library}`];
 }
 
-export interface Launch extends Pick<Machine, 'preload' | 'environment'> {
-  /** The folder with the engine, if it is not the current build. */
-  readonly dist?: string;
+export interface Launch extends Pick<Machine, 'preload' | 'environment' | 'dist'> {
   /** A command that executes its remaining arguments in the same process. */
   readonly wrapper?: readonly string[];
 }

@@ -27,6 +27,8 @@ export interface Machine {
   readonly data_disk?: 'raw' | 'qcow2';
   /** A library that is preloaded into the engines and the unprotected QEMU. */
   readonly preload?: string;
+  /** The folder with the engine and its preload library, if it is not the current build. */
+  readonly dist?: string;
   /** Variables for the engines, as NAME=VALUE. */
   readonly environment?: readonly string[];
   /** The primary on n1 reaches its peer through this local port. */
@@ -127,7 +129,7 @@ export async function specOf({ machine, host, run, sync_mode }: SpecOptions): Pr
     runtime_dir: folder,
     control_socket: join(folder, 'engine.sock'),
     supervisor: null,
-    preload: join(PROJECT, 'dist/libkemari_qemu.so'),
+    preload: join(machine.dist ?? join(PROJECT, 'dist'), 'libkemari_qemu.so'),
     tuning: { ...golden.tuning, ...(sync_mode === undefined ? {} : { sync_mode }) },
     machine: {
       ...golden.machine,
