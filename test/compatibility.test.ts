@@ -25,7 +25,6 @@ import { readChangedMedia } from '../src/state/changed-media.js';
 import { DurableStore } from '../src/state/durable-state.js';
 import { readForcedBoot } from '../src/state/forced-boot.js';
 import { readSettingsRecord } from '../src/state/settings-record.js';
-import { readSyncPoints } from '../src/state/sync-points.js';
 import { readVotingNodes } from '../src/state/voting-nodes.js';
 import { ReadErrors } from '../src/supervisor/health/read-errors.js';
 import { RamMismatches } from '../src/supervisor/health/ram-mismatches.js';
@@ -114,11 +113,6 @@ test('release 0.8.0: read-errors.json loads with all its fields', async () => {
 
 test('release 0.8.0: voting-nodes.json loads', async () => {
   expect(await readVotingNodes(pathsOf('n1', { KEMARI_STATE_DIR: releasedPath('0.8.0') }))).toEqual(['n3']);
-});
-
-test('release 0.8.0: the sync points of vda.marks load', async () => {
-  const points = await readSyncPoints(pathsOf('n2', { KEMARI_STATE_DIR: releasedPath('0.8.0') }));
-  expect(points?.disks).toContainEqual({ name: 'vda', own: 1799216261638, common: 1799216260632 });
 });
 
 test('release 0.7.0: the definition that adopt has saved loads with all its fields', () => {

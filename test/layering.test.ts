@@ -198,6 +198,7 @@ test('only the listed modules spawn processes', async () => {
     'host/xen/xl.ts',
     'pacemaker/tools.ts',
     'selftest/run.ts',
+    'state/disk-copies.ts',
     'supervisor/boot/next-boot.ts',
     'supervisor/client/start-supervisor.ts',
     'supervisor/syslog.ts',

@@ -1,5 +1,4 @@
 import { mkdir, open } from 'node:fs/promises';
-import { join } from 'node:path';
 import { monotonic } from '../common/clock.js';
 import { replicatedDisks, inspectDiskReplicas, sharedDisks } from '../config/replicated-disks.js';
 import { translate } from '../config/engine-spec.js';
@@ -11,7 +10,7 @@ import { valuesOf, withTexts } from '../pacemaker/parameter-texts.js';
 import { writeExitReason } from '../pacemaker/exit-reason.js';
 import { bounded } from '../common/bounded.js';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
-import { libraryDir, type Environment, type ResourcePaths } from '../common/paths.js';
+import { enginePath, libraryDir, type Environment, type ResourcePaths } from '../common/paths.js';
 import type { StoreName } from '../common/store-summary.js';
 import { writeAll } from '../common/write-all.js';
 import { DurableStore } from '../state/durable-state.js';
@@ -64,7 +63,7 @@ export async function launchInstance(
   const { log_level } = values;
   const peers = await peersAtStart(resource, node, endpoints);
   const { allow_unfenced, boot_elsewhere } = values;
-  await dropSupersededRestore(paths, node);
+  await dropSupersededRestore(paths, enginePath(env), node);
   const copied = replicatedDisks(vm, values);
   const stores = await locateStores(vm, values);
   const sharedStores = stores.filter(({ mode }) => mode !== 'replicated').map(({ path }) => path);
@@ -123,7 +122,7 @@ async function setUpStores(
 ): Promise<Pick<Launch, StoreName>> {
   const replicated: Pick<Launch, StoreName> = {};
   for (const store of stores) {
-    const summary = await prepareStore(store, paths.state_dir, join(libraryDir(env), 'kemari-engine'));
+    const summary = await prepareStore(store, paths.state_dir, enginePath(env));
     if (store.mode !== 'replicated') continue;
     replicated[store.name] = { summary, generation: (await new DurableStore(paths).load())?.generation ?? 0 };
   }

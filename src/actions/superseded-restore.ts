@@ -3,7 +3,7 @@ import { attributeName } from '../common/node-attributes.js';
 import type { ResourcePaths } from '../common/paths.js';
 import { deletePrivateAttribute, queryAttributes } from '../pacemaker/tools.js';
 import { parseNodeState, type NodeStates } from '../state/attribute.js';
-import { BITMAP_SUFFIX, disksWithFile, markInvalidated } from '../state/bitmap-file.js';
+import { BITMAP_SUFFIX, disksWithFile, markInvalidated } from '../state/disk-copies.js';
 import { DurableStore } from '../state/durable-state.js';
 import { PERMIT_SUFFIX } from '../state/overwrite-permit.js';
 import {
@@ -37,7 +37,7 @@ export function supersedingNode(evidence: SupersedingEvidence): string | undefin
 }
 
 /** Discards a superseded restore. Its replicated disks then receive a full copy. */
-export async function dropSupersededRestore(paths: ResourcePaths, me: string): Promise<void> {
+export async function dropSupersededRestore(paths: ResourcePaths, engine: string, me: string): Promise<void> {
   const restore = await readUnfinishedRestore(paths);
   if (!restore) return;
   const store = new DurableStore(paths);
@@ -53,7 +53,7 @@ export async function dropSupersededRestore(paths: ResourcePaths, me: string): P
   const owner = supersedingNode({ me, restore, generation: durable?.generation ?? 0, peers, inconsistent });
   if (owner === undefined) return;
   const disks = await disksWithFile(paths, BITMAP_SUFFIX, PERMIT_SUFFIX);
-  for (const disk of disks) await markInvalidated(paths, disk);
+  for (const disk of disks) await markInvalidated(paths, engine, disk);
   if (durable) await store.write({ ...durable, generation: 0, owner, sync: 'none' });
   await clearRestoreMarker(paths);
   // The supervisor maintains the attribute only for replicated disks.

@@ -6,6 +6,8 @@ const ERA_GENERATIONS = 1_000_000;
 const ERA_MAX = 999_999_999;
 /** A clock that gives a later era is ignored, to leave room for further eras. */
 const CLOCK_ERA_MAX = 900_000_000;
+/** If the clock gives no later era, it selects one of this many. */
+const ERA_SPREAD = 10_000;
 const CLOCK_ORIGIN_MS = Date.UTC(2020, 0);
 
 export interface GenerationRange {
@@ -29,12 +31,15 @@ export function eraAround(generation: number): GenerationRange {
 }
 
 /**
- * The first generation of a new era. The era is the time in seconds, so that two nodes that are forced without knowledge
- * of each other get different eras, and the later choice wins. Pure.
+ * The first generation of a new era. The clock only gives different eras to two nodes that are forced without knowledge
+ * of each other. Their order decides nothing; see `overlooksEra`. Pure.
  * @returns undefined if no era is left
  */
 export function startEra(newest: number, now_ms: number): number | undefined {
   const byClock = Math.floor((now_ms - CLOCK_ORIGIN_MS) / 1000);
-  const era = Math.max(eraOf(newest) + 1, byClock > CLOCK_ERA_MAX ? 0 : byClock);
-  return era > ERA_MAX ? undefined : era * ERA_GENERATIONS;
+  const least = eraOf(newest) + 1;
+  if (least > ERA_MAX) return undefined;
+  const isClockUsable = byClock >= least && byClock <= CLOCK_ERA_MAX;
+  const era = isClockUsable ? byClock : least + (Math.floor(Math.abs(now_ms)) % ERA_SPREAD);
+  return Math.min(era, ERA_MAX) * ERA_GENERATIONS;
 }

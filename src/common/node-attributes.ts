@@ -65,7 +65,7 @@ export const NODE_ATTRIBUTES = {
   },
   /** A replaced disk that waits for the operator's choice. */
   replaced: { name: 'kemari-replaced-RESOURCE', write: 'private', lifetime: 'node', is_restored: true },
-  /** The sync points of the node's disks, while it has neither the guest nor a replica. See `state/sync-points.ts`. */
+  /** The sync points and boots of the node's disks, while no node has the guest. See `state/sync-points.ts`. */
   sync_points: { name: 'kemari.points.RESOURCE', write: 'private', lifetime: 'node', is_restored: true },
   /** The state of each guest interface. */
   network: { name: 'kemari-network-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },

@@ -1,4 +1,4 @@
-import { resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { AgentError } from './error.js';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -97,4 +97,8 @@ export function pathsOf(resource: string, env: Environment): ResourcePaths {
 /** The directory of the engine and the preload library. Defaults to that of the executable or the bundle. */
 export function libraryDir(env: Environment): string {
   return resolve(env['KEMARI_LIB_DIR'] ?? __dirname);
+}
+
+export function enginePath(env: Environment): string {
+  return join(libraryDir(env), 'kemari-engine');
 }

@@ -6,7 +6,7 @@ import { mkdirDurably, syncPath, writeDurably } from '../common/durable-file.js'
 import { AgentError, messageOf } from '../common/error.js';
 import { isBlank, readImage } from '../config/store-image.js';
 import { SWTPM_STATE, convertTpmState } from '../host/convert-tpm.js';
-import { hasInconsistentDisk } from '../state/bitmap-file.js';
+import { hasInconsistentDisk, readCopies } from '../state/disk-copies.js';
 import { DurableStore } from '../state/durable-state.js';
 import { isRestoreIncomplete } from '../state/restore-marker.js';
 import { engineOf, type ConfiguredVm } from './configured-vm.js';
@@ -32,7 +32,7 @@ export async function exportTpm(vm: ConfiguredVm): Promise<Exported> {
     is_replicated:
       vm.values.failover_journal_mib > 0 ||
       vm.disks.some(({ name, is_replicated }) => name === 'tpm' && is_replicated),
-    is_inconsistent: isRestoreIncomplete(paths) || (await hasInconsistentDisk(paths)),
+    is_inconsistent: isRestoreIncomplete(paths) || hasInconsistentDisk(await readCopies(paths, engineOf(vm))),
     durable: await new DurableStore(paths).load(),
     peers: await peerStates(vm),
   });

@@ -6,14 +6,13 @@ import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { isStoreName } from '../common/store-summary.js';
 import { inspectDiskReplicas } from '../config/replicated-disks.js';
-import { findRollback } from '../fencing/promotion/rollback.js';
+import { decideCopies } from '../fencing/promotion/decide-copies.js';
 import { raiseAdminEpoch } from '../pacemaker/admin-epoch.js';
 import type { ClusterView } from '../pacemaker/cluster-view.js';
 import { nodesWithoutAgent } from '../pacemaker/missing-agent.js';
 import { clusterView } from '../pacemaker/dc-query.js';
 import { placeConstraint, removeConstraint } from '../pacemaker/update-constraint.js';
-import { hasInconsistentDisk } from '../state/bitmap-file.js';
-import { findReplacedDisk } from '../state/disk-lineage.js';
+import { findReplacedDisk, hasInconsistentDisk, readCopies } from '../state/disk-copies.js';
 import { DurableStore, initialState, type DurableState } from '../state/durable-state.js';
 import { readForcedBoot, writeForcedBoot } from '../state/forced-boot.js';
 import { isRestoreIncomplete } from '../state/restore-marker.js';
@@ -21,7 +20,7 @@ import { candidateAttribute, syncPointsAttribute } from '../supervisor/boot/attr
 import { decideForceBoot, type ForceEvidence } from '../supervisor/boot/decide-force-boot.js';
 import { askSupervisor, supervisorStatus } from '../supervisor/client/client.js';
 import { journalAttribute } from '../supervisor/journal/attributes.js';
-import type { ConfiguredVm } from './configured-vm.js';
+import { engineOf, type ConfiguredVm } from './configured-vm.js';
 import { inconsistentNodes, isActiveHere, peerStates, publishState } from './node-states.js';
 
 export interface Forced {
@@ -75,6 +74,8 @@ async function collectEvidence(vm: ConfiguredVm): Promise<ForceEvidence> {
   const cluster = await clusterView(resource, me, limits.cluster_tool_ms, [...peer_disks.keys()]);
   const durable = stored ?? initialState(vm.vm.uuid, await inspectDiskReplicas(vm.vm, replicated));
   const points = await syncPointsAttribute.query(resource);
+  const copies = await readCopies(paths, engineOf(vm));
+  const { is_behind } = decideCopies({ resource, clone: vm.clone, me, durable, peer_disks, points });
   return {
     resource,
     me,
@@ -83,11 +84,9 @@ async function collectEvidence(vm: ConfiguredVm): Promise<ForceEvidence> {
     candidates: await candidateAttribute.query(resource),
     local: await localInstance(vm),
     is_inconsistent:
-      isRestoreIncomplete(paths) ||
-      (await hasInconsistentDisk(paths)) ||
-      (await inconsistentNodes(vm)).has(me),
-    is_replaced: (await findReplacedDisk(paths)) !== undefined,
-    is_behind: findRollback({ me, durable, peer_disks, points })?.behind === me,
+      isRestoreIncomplete(paths) || hasInconsistentDisk(copies) || (await inconsistentNodes(vm)).has(me),
+    is_replaced: findReplacedDisk(copies) !== undefined,
+    is_behind: is_behind || copies.some(({ is_rolled_back }) => is_rolled_back),
     has_replicated: replicated.size > 0,
     has_shared,
     journal_path: hasJournal ? paths.journal : undefined,

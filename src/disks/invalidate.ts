@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { rename, rm } from 'node:fs/promises';
+import { rename } from 'node:fs/promises';
 import { mkdirDurably, syncFolderOf } from '../common/durable-file.js';
 import { attributeName } from '../common/node-attributes.js';
 import type { DiskCheck } from '../actions/offline/check-disks.js';
@@ -11,7 +11,7 @@ import { requireOwnDisks } from '../ownership/find-owner.js';
 import { clusterView } from '../pacemaker/dc-query.js';
 import { setPrivateAttribute } from '../pacemaker/tools.js';
 import { removeConstraint } from '../pacemaker/update-constraint.js';
-import { bitmapPath, markInvalidated } from '../state/bitmap-file.js';
+import { forgetCopy, markInvalidated } from '../state/disk-copies.js';
 import { DurableStore, initialState } from '../state/durable-state.js';
 import { permitOverwrite, refusedDisks } from '../state/overwrite-permit.js';
 import { clearRestoreMarker, isRestoreIncomplete, requireNoRunningRestore } from '../state/restore-marker.js';
@@ -64,7 +64,7 @@ export async function invalidate(vm: ConfiguredVm, force: boolean): Promise<Inva
   if (source !== null) await permitOverwrite(paths, engineOf(vm), disks);
   for (const { name } of disks)
     // Without a source, the blank disks must stay bootable for a new installation.
-    await (source === null ? rm(bitmapPath(paths, name), { force: true }) : markInvalidated(paths, name));
+    await (source === null ? forgetCopy(paths, name) : markInvalidated(paths, engineOf(vm), name));
   await setStoresAside(vm, disks);
   await new DurableStore(paths).write({ ...initialState(vm.vm.uuid), owner: source });
   await clearRestoreMarker(paths);

@@ -9,9 +9,9 @@ import { raiseAdminEpoch } from '../pacemaker/admin-epoch.js';
 import { clusterView } from '../pacemaker/dc-query.js';
 import { CONSTRAINT_REMEDY, RESTORE_IN_PROGRESS } from '../pacemaker/fencing-constraint.js';
 import { placeConstraint, removeConstraint } from '../pacemaker/update-constraint.js';
-import { markRestored } from '../state/bitmap-file.js';
+import { markRestored } from '../state/disk-copies.js';
 import { DurableStore, initialState } from '../state/durable-state.js';
-import { writeForcedBoot } from '../state/forced-boot.js';
+import { knownEras, readForcedBoot, writeForcedBoot } from '../state/forced-boot.js';
 import { labelOf, permitOverwrite, revokePermit } from '../state/overwrite-permit.js';
 import {
   clearRestoreMarker,
@@ -19,6 +19,8 @@ import {
   markRestoreIncomplete,
   requireNoRunningRestore,
 } from '../state/restore-marker.js';
+import { highestPoint } from '../state/sync-points.js';
+import { syncPointsAttribute } from '../supervisor/boot/attributes.js';
 import { readXmlForBackup } from './backup-xml.js';
 import { checkStorage } from './check-storage.js';
 import { engineOf, type ConfiguredVm, type NamedDisk } from './configured-vm.js';
@@ -131,8 +133,11 @@ async function writeDisks(
       });
       done += image.bytes;
     }
+    // Below the point of another copy, the restored disk would look like a rollback.
+    const points = await syncPointsAttribute.query(paths.resource);
     for (const { name, source } of replicated) {
-      await markRestored(paths, name, await labelOf(engineOf(vm), source));
+      const label = await labelOf(engineOf(vm), source);
+      await markRestored(paths, engineOf(vm), { name, label, above: highestPoint(points, name) });
       await revokePermit(paths, name);
     }
     await claim.complete();
@@ -180,6 +185,7 @@ async function planClaim(vm: ConfiguredVm): Promise<Claim | { readonly reason: s
       'refused',
       `the fencing constraint of ${resource} is malformed: ${CONSTRAINT_REMEDY}`,
     );
+  const generations = [(await store.load())?.generation ?? 0, constraint?.generation ?? 0];
   const decision = decideRestore({
     resource,
     clone: vm.clone,
@@ -189,7 +195,7 @@ async function planClaim(vm: ConfiguredVm): Promise<Claim | { readonly reason: s
     roles: new Map([...nodes].map(([name, { role }]) => [name, role])),
     fenced: new Set([...peers.keys()].filter(isFenced)),
     now_ms: wallClock(),
-    generations: [(await store.load())?.generation ?? 0, constraint?.generation ?? 0],
+    generations,
   });
   if (decision.kind === 'refuse') throw new AgentError('refused', decision.reason);
   if (decision.kind === 'wait') return decision;
@@ -202,7 +208,9 @@ async function planClaim(vm: ConfiguredVm): Promise<Claim | { readonly reason: s
       if (absent.length > 0) {
         // The CIB of a returning node could otherwise replace this one, together with the fencing constraint.
         await raiseAdminEpoch(eraOf(generation));
-        await writeForcedBoot(paths, { generation, includes: [], discards: {} });
+        const known = [...generations, ...[...peers.values()].map((state) => state?.generation ?? 0)];
+        const known_eras = knownEras(known, await readForcedBoot(paths));
+        await writeForcedBoot(paths, { generation, includes: [], discards: {}, known_eras });
       }
       await store.write({ ...initialState(vm.vm.uuid), generation, owner: node, sync: 'clean' });
       await publishState(vm);

@@ -1,14 +1,12 @@
-import { mkdir, readFile, readdir, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join, basename, dirname } from 'node:path';
 import * as v from 'valibot';
-import { removeDurably } from '../common/durable-file.js';
 import { engineSpec, type EngineSpec } from '../config/engine-spec.js';
 import { logLevels } from '../common/log-level.js';
 import { AgentError, messageOf, quote, systemCodeOf } from '../common/error.js';
 import type { ResourcePaths } from '../common/paths.js';
 import { storeSummary } from '../common/store-summary.js';
-import { LINEAGE_SUFFIX } from './bitmap-file.js';
-import { renewStaleLineages } from './disk-lineage.js';
+import { BITMAP_SUFFIX, disksWithFile, forgetCopy, migrateLineages } from './disk-copies.js';
 import { requireNoRestore } from './restore-marker.js';
 
 /** This node's copy of a replicated device store at start, and the generation in state.json at that time. */
@@ -54,7 +52,7 @@ export async function createRunDir(paths: ResourcePaths, launch: Launch, spec: E
     });
     await writeFile(join(temporary, basename(paths.launch)), `${JSON.stringify(launch)}\n`, { mode: 0o600 });
     await removeStaleBitmaps(paths, spec);
-    await renewStaleLineages(paths);
+    await migrateLineages(paths);
     await rename(temporary, paths.run_dir);
   } catch (error) {
     await rm(temporary, { recursive: true, force: true });
@@ -66,13 +64,11 @@ export async function createRunDir(paths: ResourcePaths, launch: Launch, spec: E
   }
 }
 
-/** Deletes the dirty bitmaps and lineages of disks that are no longer replicated. Untracked writes would make them invalid. */
-async function removeStaleBitmaps({ state_dir }: ResourcePaths, { machine }: EngineSpec): Promise<void> {
+/** Deletes the dirty bitmaps of disks that are no longer replicated. Untracked writes would make them invalid. */
+async function removeStaleBitmaps(paths: ResourcePaths, { machine }: EngineSpec): Promise<void> {
   const used = new Set(machine.disks.map(({ marks }) => marks));
-  const files = await readdir(state_dir).catch(() => []);
-  const old = files.filter((name) => name.endsWith('.marks') && !used.has(join(state_dir, name)));
-  const lineages = old.map((name) => `${basename(name, '.marks')}${LINEAGE_SUFFIX}`);
-  await Promise.all([...old, ...lineages].map((name) => removeDurably(join(state_dir, name))));
+  for (const disk of await disksWithFile(paths, BITMAP_SUFFIX).catch(() => []))
+    if (!used.has(join(paths.state_dir, `${disk}${BITMAP_SUFFIX}`))) await forgetCopy(paths, disk);
 }
 
 /** @throws AgentError not-running: nothing was started here. */

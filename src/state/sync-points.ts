@@ -1,29 +1,50 @@
-// The sync points of a node's disks. They reveal a node that has returned from a snapshot; see sync_points.rs.
+// The sync points and the boots of a node's disks. They reveal a copy that has gone back in time; see sync_points.rs. Pure.
 import * as v from 'valibot';
-import type { ResourcePaths } from '../common/paths.js';
-import { BITMAP_SUFFIX, disksWithFile, hasInconsistentDisk, readBitmapPoints } from './bitmap-file.js';
-import { lineageRecordedAt } from './disk-lineage.js';
+import { bootRecord, hasInconsistentDisk, type BootRecord, type DiskCopy } from './disk-copies.js';
+
+/** See `DiskCopy`. Release 0.8.0 publishes only the first three fields. */
+const diskPoints = v.object({
+  name: v.string(),
+  own: v.number(),
+  common: v.number(),
+  boots: v.optional(v.array(bootRecord), []),
+  is_rolled_back: v.optional(v.boolean(), false),
+});
+export type DiskPoints = v.InferOutput<typeof diskPoints>;
 
 export const syncPoints = v.object({
-  /** `own` is the last point that the disk has reached. Its peer is known to have recorded `common` too. */
-  disks: v.array(v.object({ name: v.string(), own: v.number(), common: v.number() })),
-  /** The wall-clock time at which the node last began to run the guest or to hold its replica. */
-  began_ms: v.number(),
+  disks: v.array(diskPoints),
+  /** Only release 0.8.0 reads it. A value above its points tells it that this node has run the guest alone. */
+  began_ms: v.optional(v.number()),
 });
 export type SyncPoints = v.InferOutput<typeof syncPoints>;
 
-/** Returns undefined if the disks have no points, are inconsistent or cannot be examined. Never throws. */
-export function readSyncPoints(paths: ResourcePaths): Promise<SyncPoints | undefined> {
-  // A node that cannot read its state directory cannot boot the guest, and publishes no node state.
-  return read(paths).catch(() => undefined);
+/** What a node publishes. Returns undefined if no disk has points, or if one is inconsistent. */
+export function syncPointsOf(copies: readonly DiskCopy[]): SyncPoints | undefined {
+  const disks = copies
+    .filter(({ own }) => own > 0)
+    .map(({ name, own, common, boots, is_rolled_back }) => ({ name, own, common, boots, is_rolled_back }));
+  if (disks.length === 0 || hasInconsistentDisk(copies)) return undefined;
+  const hasRunAlone = disks.some((disk) => unsharedBoot(disk) !== undefined);
+  return { disks, began_ms: hasRunAlone ? Number.MAX_SAFE_INTEGER : 0 };
 }
 
-async function read(paths: ResourcePaths): Promise<SyncPoints | undefined> {
-  const disks: SyncPoints['disks'] = [];
-  for (const name of await disksWithFile(paths, BITMAP_SUFFIX)) {
-    const points = await readBitmapPoints(paths, name);
-    if (points && points.own > 0) disks.push({ name, ...points });
-  }
-  if (disks.length === 0 || (await hasInconsistentDisk(paths))) return undefined;
-  return { disks, began_ms: await lineageRecordedAt(paths) };
+/** The last boot of the disk, unless the disk has shared a point since. */
+export function unsharedBoot({ boots, common }: DiskPoints): BootRecord | undefined {
+  const last = boots.at(-1);
+  return last && common <= last.after ? last : undefined;
+}
+
+/** Whether `disk` lacks writes that `other` has shared with a peer. The engine applies the same rule to a resync. */
+export function lacks(disk: DiskPoints, other: DiskPoints): boolean {
+  const boot = other.boots.findLast(({ after }) => after < other.common);
+  // The next boot ends the common history. If `disk` does not know `boot`, its first boot does.
+  const next = disk.boots[disk.boots.findIndex(({ id }) => id === boot?.id) + 1];
+  return (next?.after ?? disk.own) < other.common;
+}
+
+/** The highest point that a node has published for the disk, or 0. */
+export function highestPoint(published: ReadonlyMap<string, SyncPoints>, disk: string): number {
+  const disks = [...published.values()].flatMap((points) => points.disks);
+  return Math.max(0, ...disks.filter(({ name }) => name === disk).map(({ own }) => own));
 }

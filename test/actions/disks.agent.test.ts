@@ -1,4 +1,4 @@
-import { copyFile, mkdir, readdir, truncate, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
@@ -51,14 +51,42 @@ test.for([
     sync: 'clean',
   };
   await writeFile(host.paths.state, JSON.stringify(state));
-  await copyFile('test/fixtures/released/0.1.0/n2/vda.marks', join(folder, 'vda.marks'));
-  await writeFile(join(folder, 'vda.lineage'), '0'.repeat(16));
+  await writeFile(join(folder, 'vda.marks'), JSON.stringify({ is_replaced: true }));
   await host.setAttribute('kemari-vm1-disk', 'n2', '4:n1:outdated:secondary');
   expect(await host.run('start', { OCF_RESKEY_disk_mode: 'replicated' })).toMatchObject({ code: 0 });
   expect(await host.attribute('master-vm1')).toBe('-INFINITY');
   await host.setAttribute(attribute, 'n2', value);
   await host.awaitScore('10');
   expect(await host.attribute('kemari-replaced-vm1')).toBe('vda');
+});
+
+/** A node that has shut the guest down. Its engine reports `copy`, and its peer is absent. */
+async function lastOwner(copy: string): Promise<Host> {
+  const host = await Host.create();
+  await describeDisk(host, await image(host, 'vm1.img'));
+  await mkdir(host.paths.state_dir, { recursive: true });
+  const state = initialState('6f1c1d2e-3a4b-4c5d-8e6f-7a8b9c0d1e2f');
+  await writeFile(host.paths.state, JSON.stringify({ ...state, generation: 5, owner: 'n1', sync: 'clean' }));
+  await writeFile(join(host.paths.state_dir, 'vda.marks'), copy);
+  await host.forgetAttributes();
+  expect(await host.run('start', { OCF_RESKEY_disk_mode: 'replicated' })).toMatchObject({ code: 0 });
+  return host;
+}
+
+test('a disk that has gone back in time boots only when the peer has reported no newer copy', async () => {
+  const host = await lastOwner(JSON.stringify({ own: 1, is_rolled_back: true }));
+  expect(await host.attribute('master-vm1')).toBe('-INFINITY');
+  expect(await host.attribute('kemari.points.vm1')).toContain('"is_rolled_back":true');
+  await host.setAttribute('kemari-vm1-disk', 'n2', '4:n1:outdated:secondary');
+  await host.awaitScore('10');
+});
+
+test('bitmaps that the engine fails to read prevent a boot, but not a stop', async () => {
+  const host = await lastOwner('unreadable');
+  expect(await host.attribute('master-vm1')).toBe('-INFINITY');
+  expect(await host.run('stop', { OCF_RESKEY_disk_mode: 'replicated' })).toMatchObject({ code: 0 });
+  expect(await host.attribute('kemari-inconsistent-vm1')).toBe('true');
+  expect(await host.attribute('kemari-vm1-disk')).toBe('5:n1:clean:stopped');
 });
 
 test('a probe after a restart of Pacemaker reports an unfinished resync again', async () => {

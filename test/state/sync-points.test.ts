@@ -1,32 +1,40 @@
-import { mkdir, mkdtemp, readFile, rm, utimes, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
-import { pathsOf } from '../../src/common/paths.js';
-import { INVALIDATED, bitmapPath } from '../../src/state/bitmap-file.js';
-import { readSyncPoints } from '../../src/state/sync-points.js';
+import { expect, test } from 'vitest';
+import type { DiskCopy } from '../../src/state/disk-copies.js';
+import { highestPoint, syncPointsOf } from '../../src/state/sync-points.js';
+import { syncPointsAttribute } from '../../src/supervisor/boot/attributes.js';
 
-test('only a node whose disks are consistent and have points reports some', async () => {
-  const directory = await mkdtemp(join(tmpdir(), 'kemari-points-'));
-  onTestFinished(() => rm(directory, { recursive: true }));
-  const paths = pathsOf('vm1', { KEMARI_STATE_DIR: directory });
-  expect(await readSyncPoints(paths)).toBeUndefined();
+function copy(name: string, change: Partial<DiskCopy> = {}): DiskCopy {
+  const flags = { has_content: true, closed_mtime_ns: null, is_replaced: false, is_rolled_back: false };
+  return { name, state: 'consistent', ...flags, own: 0, common: 0, boots: [], ...change };
+}
 
-  const released = await readFile('test/fixtures/released/0.7.0/n2/vda.marks');
-  await mkdir(paths.state_dir);
-  await writeFile(bitmapPath(paths, 'vda'), released);
-  expect(await readSyncPoints(paths)).toBeUndefined();
-
-  // The engine's test `sync_points_have_the_layout_that_the_agent_reads` has the same record.
-  const record = Buffer.from(`KEMARIsp\x09\x01${'\0'.repeat(6)}\x08${'\0'.repeat(15)}`, 'latin1');
-  await writeFile(bitmapPath(paths, 'vdb'), Buffer.concat([released, record]));
-  await writeFile(join(paths.state_dir, 'lineage-generation'), '5');
-  await utimes(join(paths.state_dir, 'lineage-generation'), 7, 7);
-  expect(await readSyncPoints(paths)).toEqual({
-    disks: [{ name: 'vdb', own: 265, common: 8 }],
-    began_ms: 7000,
+test('only a node whose disks are consistent and have points reports some', () => {
+  const used = copy('vdb', { own: 9, common: 8 });
+  expect(syncPointsOf([copy('vda')])).toBeUndefined();
+  expect(syncPointsOf([copy('vda', { state: 'inconsistent' }), used])).toBeUndefined();
+  expect(syncPointsOf([copy('vda'), used])).toEqual({
+    disks: [{ name: 'vdb', own: 9, common: 8, boots: [], is_rolled_back: false }],
+    began_ms: 0,
   });
+});
 
-  await writeFile(bitmapPath(paths, 'vda'), INVALIDATED);
-  expect(await readSyncPoints(paths)).toBeUndefined();
+test.for([
+  [7, 0],
+  [8, Number.MAX_SAFE_INTEGER],
+] as const)(
+  'release 0.8.0 learns whether the node has shared a point since its boot after %d',
+  ([after, began_ms]) => {
+    const booted = copy('vda', { own: 9, common: 8, boots: [{ id: 'a', after }] });
+    expect(syncPointsOf([booted])?.began_ms).toBe(began_ms);
+  },
+);
+
+test('the points of release 0.8.0 count for a restore', () => {
+  const published = syncPointsAttribute.parse(
+    new Map([
+      ['n1', JSON.stringify(syncPointsOf([copy('vda', { own: 9 }), copy('vdb', { own: 4 })]))],
+      ['n2', '{"disks":[{"name":"vda","own":1799216261638,"common":1799216260632}],"began_ms":7000}'],
+    ]),
+  );
+  expect(['vda', 'vdb', 'vdc'].map((disk) => highestPoint(published, disk))).toEqual([1799216261638, 4, 0]);
 });

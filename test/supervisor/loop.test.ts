@@ -11,7 +11,6 @@ vi.mock('node:timers/promises', () => ({
   setTimeout: (ms: number) => new Promise((resolve) => setTimeout(resolve, ms)),
 }));
 vi.mock('node:fs/promises', async (original) => (await import('./fake-files.js')).noFiles(await original()));
-vi.mock('../../src/state/disk-lineage.js');
 
 const [SCORE, STATUS, STATE] = ['master-vm1', 'kemari-vm1', 'kemari-vm1-disk'];
 const wait = (ms: number) => vi.advanceTimersByTimeAsync(ms);

@@ -1,11 +1,11 @@
 // Tells another node whether the replicated disks of this stopped node still have their data.
 import { attributeName } from '../../common/node-attributes.js';
-import type { Environment, ResourcePaths } from '../../common/paths.js';
+import { enginePath, type Environment, type ResourcePaths } from '../../common/paths.js';
 import { readVm } from '../../config/read-config.js';
 import { inspectDiskReplicas, replicatedDisks } from '../../config/replicated-disks.js';
 import { readParameters } from '../../pacemaker/parameters.js';
 import { queryAttribute, setPrivateAttribute } from '../../pacemaker/tools.js';
-import { hadContent } from '../../state/bitmap-file.js';
+import { readCopies } from '../../state/disk-copies.js';
 import { nodeOf } from '../node.js';
 
 /** The result of a check. `missing`: a disk is unreadable or has lost its data, or all disks are blank. */
@@ -28,10 +28,11 @@ async function checkDisks(paths: ResourcePaths, env: Environment): Promise<DiskC
   const values = readParameters(env);
   const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
   const disks = replicatedDisks(vm, values);
+  const copies = await readCopies(paths, enginePath(env));
   let blank = 0;
   for (const name of disks) {
     if ((await inspectDiskReplicas(vm, new Set([name]))) !== 'blank') continue;
-    if (await hadContent(paths, name)) return 'missing';
+    if (copies.some((copy) => copy.name === name && copy.has_content)) return 'missing';
     blank += 1;
   }
   return blank > 0 && blank === disks.size ? 'missing' : 'present';

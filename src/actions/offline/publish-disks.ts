@@ -12,6 +12,7 @@ import {
 } from '../../config/candidate.js';
 import { readVm } from '../../config/read-config.js';
 import { readParameters } from '../../pacemaker/parameters.js';
+import type { DiskCopy } from '../../state/disk-copies.js';
 import type { DurableState } from '../../state/durable-state.js';
 import { hasCandidate } from '../../state/durable-transition.js';
 import { readForcedBoot } from '../../state/forced-boot.js';
@@ -35,11 +36,12 @@ export async function publishDisks(
   env: Environment,
   node: string,
   durable: DurableState,
+  copies: readonly DiskCopy[],
 ): Promise<void> {
   const { resource } = paths;
   const record = await readForcedBoot(paths);
   if (record) await forcedBootAttribute.publish(resource, node, record);
-  await publishReplaced(paths, env, node);
+  await publishReplaced(paths, env, node, copies);
   if (durable.generation > 0) return;
   // A node without the domain XML or the disks has no data to offer.
   const found: Candidate = hasCandidate(durable)

@@ -8,8 +8,7 @@ import { isBlank, replicatedDisks } from '../../config/replicated-disks.js';
 import { readParameters } from '../../pacemaker/parameters.js';
 import { deletePrivateAttribute, queryAttributes, setPrivateAttribute } from '../../pacemaker/tools.js';
 import { parseNodeState } from '../../state/attribute.js';
-import { BITMAP_SUFFIX, closedMtime, disksWithFile } from '../../state/bitmap-file.js';
-import { findReplacedDisk } from '../../state/disk-lineage.js';
+import { findReplacedDisk, type DiskCopy } from '../../state/disk-copies.js';
 import { wasStarted } from '../context.js';
 
 /**
@@ -17,9 +16,14 @@ import { wasStarted } from '../context.js';
  * A supervisor replaces the report with the engine's finding, which can tell a resize from a new image.
  * @throws AgentError if the update fails
  */
-export async function publishReplaced(paths: ResourcePaths, env: Environment, node: string): Promise<void> {
-  if ((await disksWithFile(paths, BITMAP_SUFFIX)).length === 0) return;
-  const find = async () => (await findReplacedDisk(paths)) ?? (await findChangedImage(paths, env));
+export async function publishReplaced(
+  paths: ResourcePaths,
+  env: Environment,
+  node: string,
+  copies: readonly DiskCopy[],
+): Promise<void> {
+  if (copies.length === 0) return;
+  const find = async () => findReplacedDisk(copies) ?? (await findChangedImage(copies, env));
   const found = await bounded('reading the disks', find(), limits.mounts_ms).catch(() => undefined);
   // A disk that has not been chosen must not keep a running guest from booting again after a crash.
   const disk = found === undefined || (await peerHasGuest(paths, node)) ? undefined : found;
@@ -36,15 +40,18 @@ async function peerHasGuest({ resource }: ResourcePaths, me: string): Promise<bo
 }
 
 /** Names a replicated image that has changed since the engine closed it. */
-export async function findChangedImage(paths: ResourcePaths, env: Environment): Promise<string | undefined> {
+export async function findChangedImage(
+  copies: readonly DiskCopy[],
+  env: Environment,
+): Promise<string | undefined> {
   const values = readParameters(env);
   const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
   const replicated = replicatedDisks(vm, values);
   for (const disk of vm.disks) {
-    const closed = await closedMtime(paths, disk.name);
-    if (closed === undefined || disk.source.kind !== 'local' || !replicated.has(disk.name)) continue;
+    const closed = copies.find(({ name }) => name === disk.name)?.closed_mtime_ns ?? null;
+    if (closed === null || disk.source.kind !== 'local' || !replicated.has(disk.name)) continue;
     const found = await stat(disk.source.path, { bigint: true });
-    if (found.isFile() && found.mtimeNs !== closed && !(await isBlank(disk))) return disk.name;
+    if (found.isFile() && found.mtimeNs !== BigInt(closed) && !(await isBlank(disk))) return disk.name;
   }
   return undefined;
 }

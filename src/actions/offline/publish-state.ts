@@ -11,7 +11,7 @@ import {
 } from '../../pacemaker/tools.js';
 import { bounded } from '../../common/bounded.js';
 import { limits } from '../../common/limits.js';
-import type { Environment, ResourcePaths } from '../../common/paths.js';
+import { enginePath, type Environment, type ResourcePaths } from '../../common/paths.js';
 import { PLACEMENT_SCORE } from '../../common/placement-score.js';
 import type { StoreSummaries } from '../../common/store-summary.js';
 import {
@@ -27,13 +27,13 @@ import { syncPointsAttribute } from '../../supervisor/boot/attributes.js';
 import { BANNED } from '../../supervisor/model/score-attribute.js';
 import { decideScore } from '../../fencing/promotion/score.js';
 import { formatNodeState, parseNodeState, type NodeState } from '../../state/attribute.js';
-import { hasInconsistentDisk } from '../../state/bitmap-file.js';
+import { hasInconsistentDisk, readCopies } from '../../state/disk-copies.js';
 import { isRestoreIncomplete } from '../../state/restore-marker.js';
 import { initialState, type DurableState } from '../../state/durable-state.js';
 import { isNew } from '../../state/durable-transition.js';
 import { isForced, readForcedBoot } from '../../state/forced-boot.js';
 import { readVotingNodes, withoutVotingNodes } from '../../state/voting-nodes.js';
-import { readSyncPoints } from '../../state/sync-points.js';
+import { syncPointsOf } from '../../state/sync-points.js';
 import { findOrphans } from '../orphans.js';
 import { wasStarted } from '../context.js';
 import { nodeOf } from '../node.js';
@@ -83,14 +83,17 @@ async function publish(
   await ensureJournalProcess(paths, env, node, known).catch(() => undefined);
   // After a guest has run, a stop must not touch its storage, which may hang.
   const stores = when === 'probe' || isNew(known) ? await storesHere(env).catch(() => ({})) : {};
+  // Copies that cannot be examined count as inconsistent. The limit leaves time for the node state.
+  const toolMs = Math.min(limits.host_probe_ms, leftMs / 3);
+  const copies = await readCopies(paths, enginePath(env), toolMs).catch(() => undefined);
   // A peer takes a node state without a candidate as a node without data.
-  if (when === 'probe') await publishDisks(paths, env, node, known);
+  if (when === 'probe') await publishDisks(paths, env, node, known, copies ?? []);
   // This precedes the node state, so that `kemari invalidate` never sees the state without it.
-  if (isRestoreIncomplete(paths) || (await hasInconsistentDisk(paths).catch(() => true)))
+  if (isRestoreIncomplete(paths) || !copies || hasInconsistentDisk(copies))
     await setPrivateAttribute(attributeName('inconsistency', paths.resource), node, 'true');
   else await deletePrivateAttribute(attributeName('inconsistency', paths.resource), node);
   // So does this, because a peer takes a node state without points as a node that has none.
-  await syncPointsAttribute.publish(paths.resource, node, await readSyncPoints(paths));
+  await syncPointsAttribute.publish(paths.resource, node, syncPointsOf(copies ?? []));
   await setPrivateAttribute(
     attributeName('node_state', paths.resource),
     node,
@@ -165,7 +168,7 @@ async function isWantedHere(
   for (;;) {
     const values = await queryAttributes(attributeName('node_state', paths.resource));
     const states = new Map(peers.map((peer) => [peer, parseNodeState(values.get(peer))]));
-    const peer_disks = withoutVotingNodes(states, await readVotingNodes(paths));
+    const peer_disks = withoutVotingNodes(states, await readVotingNodes(paths), me, durable);
     const runs = [...peer_disks].find(([, disk]) => disk?.role === 'primary');
     if (runs) return isAwaited(me, durable, runs);
     const evidence = { me, engine, durable, peer_disks, state_writable: true, boot_elsewhere, boot };

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { findChangedImage } from '../../actions/offline/publish-replaced.js';
-import type { ResourcePaths } from '../../common/paths.js';
+import { enginePath, type ResourcePaths } from '../../common/paths.js';
 import { locateStores } from '../../config/device-store.js';
 import { readVm } from '../../config/read-config.js';
 import { isBlank, replicatedDisks } from '../../config/replicated-disks.js';
@@ -14,8 +14,7 @@ import { resolvePath } from '../../host/mounts.js';
 import { valuesOf, withTexts, type ParameterTexts } from '../../pacemaker/parameter-texts.js';
 import { vmResources } from '../../pacemaker/resources.js';
 import { cibConfiguration } from '../../pacemaker/tools.js';
-import { BITMAP_SUFFIX, disksWithFile, hasInconsistentDisk } from '../../state/bitmap-file.js';
-import { findReplacedDisk } from '../../state/disk-lineage.js';
+import { findReplacedDisk, hasInconsistentDisk, readCopies } from '../../state/disk-copies.js';
 import { isRestoreIncomplete } from '../../state/restore-marker.js';
 import { readSettingsRecord } from '../../state/settings-record.js';
 import type { CopiesReport } from './report.js';
@@ -64,16 +63,15 @@ export async function surveyCopies(paths: ResourcePaths): Promise<CopiesReport> 
   const stores = (vm ? await locateStores(vm, values) : []).filter(({ mode }) => mode === 'replicated');
   const files = stores.map((store) => (store.name === 'tpm' ? store.libvirt_directory : store.path));
   const env = withTexts({ OCF_RESOURCE_INSTANCE: resource }, texts);
+  const copies = await readCopies(paths, enginePath(process.env));
   const changed =
-    written.length > 0
-      ? ((await findReplacedDisk(paths)) ?? (await findChangedImage(paths, env)))
-      : undefined;
+    written.length > 0 ? (findReplacedDisk(copies) ?? (await findChangedImage(copies, env))) : undefined;
   const tpm = vm?.tpm ? [vm.tpm.path, conversionRecord(vm.tpm)] : [];
   return {
-    is_replicated: replicated.size + stores.length + (await disksWithFile(paths, BITMAP_SUFFIX)).length > 0,
+    is_replicated: replicated.size + stores.length + copies.length > 0,
     has_disk_data: written.length > 0,
     paths: [...written, ...files.filter((path) => existsSync(path))],
-    is_inconsistent: await hasInconsistentDisk(paths),
+    is_inconsistent: hasInconsistentDisk(copies),
     is_restoring: isRestoreIncomplete(paths),
     changed_disk: changed ?? null,
     records: [...tpm, ...(await removableIn(state_dir, vm)), savedPath(resource)].filter((path) =>

@@ -26,7 +26,7 @@ export function decideColdEligibility(evidence: NodeEvidence, resource: string):
   return { kind: 'cold', is_preferred: durable.owner === me || isNewest };
 }
 
-/** The obstacles that neither `kemari force-boot` nor boot_elsewhere overrides. */
+/** The obstacles that neither an earlier `kemari force-boot` nor boot_elsewhere overrides. */
 function whyBarred(evidence: NodeEvidence, resource: string): string | undefined {
   const { me, engine, peer_disks } = evidence;
   if (engine.half_copies === true)
@@ -39,6 +39,8 @@ function whyBarred(evidence: NodeEvidence, resource: string): string | undefined
     return `${primary} runs the guest of ${resource}: demote it before you promote ${me}`;
   if (holder !== undefined)
     return `a cold boot would discard the complete replica of ${resource} on ${holder}: promote ${holder}`;
+  const wait = evidence.boot?.copies?.wait;
+  if (wait?.binds_forced) return wait.refusal;
   const awaited = evidence.boot?.awaited_vm;
   if (awaited !== undefined)
     return `${resource} boots after ${awaited}, which is not up: see kemari status ${awaited}`;
@@ -68,12 +70,7 @@ function whyDataMayBeLost(evidence: NodeEvidence, resource: string): string | un
       durable.sync === 'none' ? 'start it there first' : 'save both copies, then run kemari force-boot there';
     return `the local disks are blank, and ${others.join(' and ')} may have the guest's data: ${remedy}`;
   }
-  if (boot?.rollback && (boot.rollback.behind === me || boot.rollback.needs_choice))
-    return `${boot.rollback.behind} has gone back in time, as after a return to a snapshot: see kemari status ${resource}`;
-  if (boot?.replaced_disk !== undefined)
-    return `${boot.replaced_disk} on ${me} was replaced or modified outside Kemari: see kemari status ${resource}`;
-  if (boot?.replaced_peer)
-    return `${boot.replaced_peer.disk} on ${boot.replaced_peer.node} may be a new image: see kemari status ${resource}`;
+  if (boot?.copies?.wait) return boot.copies.wait.refusal;
   if (boot?.is_uncompared) return `the disks of ${resource} have not been compared yet: see the log on ${me}`;
   if (boot && boot.rivals.length > 0)
     return `${boot.rivals.join(' and ')} may have data that ${me} lacks: see kemari status ${resource}`;

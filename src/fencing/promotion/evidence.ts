@@ -1,6 +1,6 @@
 import type { EngineStatus } from '../../engine/messages.js';
+import type { CopiesDecision } from './decide-copies.js';
 import type { StoreEvidence } from './device-stores.js';
-import type { Rollback } from './rollback.js';
 
 /** The facts about a cold boot that generations do not cover. */
 export interface BootEvidence {
@@ -12,12 +12,8 @@ export interface BootEvidence {
   readonly rivals: readonly string[];
   /** The nodes with an unfinished resync or restore. Known only with boot_elsewhere. */
   readonly inconsistent: ReadonlySet<string>;
-  /** A replicated disk that was replaced or modified since this node last had the guest, while a peer's copy is intact. */
-  readonly replaced_disk?: string | undefined;
-  /** Such a disk on a peer, while this node's copy is intact. */
-  readonly replaced_peer?: { readonly node: string; readonly disk: string } | undefined;
-  /** This node or a peer has returned from a snapshot. */
-  readonly rollback?: Rollback | undefined;
+  /** Undefined while a node has the guest in memory. */
+  readonly copies?: CopiesDecision | undefined;
   /** A VM in boot_after that is not up. */
   readonly awaited_vm?: string | undefined;
 }

@@ -15,10 +15,7 @@ import {
   type FirstStartEvidence,
 } from './decide-first-start.js';
 
-export interface AdviceEvidence
-  extends
-    FirstStartEvidence,
-    Pick<BootEvidence, 'replaced_disk' | 'replaced_peer' | 'rollback' | 'awaited_vm'> {
+export interface AdviceEvidence extends FirstStartEvidence, Pick<BootEvidence, 'copies' | 'awaited_vm'> {
   readonly resource: string;
   /** The ID of the resource's clone. */
   readonly clone: string;
@@ -38,6 +35,8 @@ export interface AdviceEvidence
 /** For a node with an empty engine. Returns undefined if the cluster needs no decision of the operator. */
 export function advise(evidence: AdviceEvidence): Advice | undefined {
   const { resource, me, durable, peer_disks, kept_from } = evidence;
+  const wait = evidence.copies?.wait;
+  if (wait?.binds_forced) return wait.advice;
   if (kept_from !== undefined) {
     return {
       reason: `${me} keeps its disks, because they may have writes that the force-booted copy on ${kept_from} lacks`,
@@ -62,7 +61,7 @@ export function advise(evidence: AdviceEvidence): Advice | undefined {
       next_step: `kemari status ${awaited_vm}; or, to boot without it: pcs resource update ${resource} boot_after=`,
     };
   if (rivalsOf(evidence).length > 0) return adviseChoice(evidence);
-  return adviseOnRollback(evidence) ?? adviseOnState(evidence);
+  return wait?.advice ?? adviseOnState(evidence);
 }
 
 function discardDisks({ resource, clone, me }: AdviceEvidence): string {
@@ -84,21 +83,6 @@ function adviseOnOlderPrimary(evidence: AdviceEvidence): Advice | undefined {
     : {
         reason: `${me} takes no replica, because ${cause}`,
         next_step: `reboot the guest: pcs resource disable ${resource} --wait && pcs resource enable ${resource}`,
-      };
-}
-
-function adviseOnRollback({ resource, me, rollback }: AdviceEvidence): Advice | undefined {
-  if (!rollback || (rollback.behind !== me && !rollback.needs_choice)) return undefined;
-  const { behind, ahead } = rollback;
-  const reason = `${behind} has gone back in time, as after a return to a snapshot, and lacks writes that ${ahead} has`;
-  return rollback.needs_choice
-    ? {
-        reason: `${reason}; however, ${behind} has also run the guest without ${ahead}`,
-        next_step: `save what you need from both copies; then run kemari force-boot ${resource} on ${behind} if its disks have later writes that you need; otherwise run on ${ahead}: kemari force-boot ${resource}`,
-      }
-    : {
-        reason,
-        next_step: `let ${resource} start on ${ahead}; if the guest does not boot there, run on ${ahead}: kemari force-boot ${resource}`,
       };
 }
 
@@ -143,15 +127,7 @@ function adviseChoice({ resource, me, peer_disks, candidates }: AdviceEvidence):
     : { reason: `the nodes have different data at the first start: ${listed}`, next_step: choose };
 }
 
-function adviseOnState({
-  resource,
-  clone,
-  me,
-  durable,
-  peer_disks,
-  replaced_disk,
-  replaced_peer,
-}: AdviceEvidence): Advice | undefined {
+function adviseOnState({ resource, me, durable, peer_disks }: AdviceEvidence): Advice | undefined {
   const peers = [...peer_disks];
   const lost = peers.find(([peer]) => mayHaveLostState(peer, me, durable, peer_disks))?.[0];
   if (lost !== undefined)
@@ -159,18 +135,8 @@ function adviseOnState({
       reason: `${lost} has disk data but no state.json, so its data may be newer than that on ${me}`,
       next_step: chooseCopy(resource),
     };
-  // A newer node gives its own advice, but one with a replaced disk may have no instance.
-  if (!replaced_peer && peers.some(([, one]) => one && isNewer(one, durable, me))) return undefined;
-  const replaced = replaced_disk === undefined ? replaced_peer : { node: me, disk: replaced_disk };
-  const start =
-    replaced && peer_disks.get(replaced.node)?.role === 'stopped'
-      ? `end the standby or ban of ${replaced.node}, so that its instance checks the disk; then, `
-      : '';
-  if (replaced)
-    return {
-      reason: `${replaced.disk} on ${replaced.node} was replaced or modified outside Kemari, and another node has the previous guest`,
-      next_step: `${start}to keep that guest, put the previous disk back and run: pcs resource restart ${clone}; or run kemari force-boot ${resource} on the other node; or, to boot the new disk, run on ${replaced.node}: kemari force-boot ${resource}`,
-    };
+  // A newer node gives its own advice.
+  if (peers.some(([, one]) => one && isNewer(one, durable, me))) return undefined;
   const absent = peers.flatMap(([peer, one]) => (one ? [] : [peer])).join(' and ');
   if (absent === '') return undefined;
   return {

@@ -1,13 +1,12 @@
 import { basename } from 'node:path';
 import { monotonic } from '../../common/clock.js';
-import { NO_GENERATIONS, type GenerationRange } from '../../common/era.js';
+import { NO_GENERATIONS, eraOf, type GenerationRange } from '../../common/era.js';
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { Candidate } from '../../config/candidate.js';
-import { runsGuest, type EngineStatus } from '../../engine/messages.js';
+import type { EngineStatus } from '../../engine/messages.js';
 import { lacksAddress } from '../../host/local-address.js';
 import type { NodeStates } from '../../state/attribute.js';
-import { recordLineages } from '../../state/disk-lineage.js';
 import type { DurableState } from '../../state/durable-state.js';
 import { hasCandidate } from '../../state/durable-transition.js';
 import { isForced, readForcedBoot, writeForcedBoot, type ForcedBoot } from '../../state/forced-boot.js';
@@ -20,6 +19,7 @@ import { advise } from './advise.js';
 import { candidateAttribute, forcedBootAttribute, type Advice } from './attributes.js';
 import { BootGate } from './boot-gate.js';
 import { BootOrder } from './boot-order.js';
+import { CopiesWatch } from './copies-watch.js';
 import {
   isDiscarded,
   isFirstStart,
@@ -30,9 +30,7 @@ import {
 } from './decide-first-start.js';
 import { decideRejoin, hasReplicas, peerInLaterEra, type Rejoin } from './decide-rejoin.js';
 import { LocalCandidate } from './local-candidate.js';
-import { ReplacedWatch } from './replaced-watch.js';
 import { VotingWatch } from './voting-watch.js';
-import { queryRollback, withdrawSyncPoints } from './rollback-watch.js';
 import type { SupervisorParts } from '../cluster/parts.js';
 
 /**
@@ -44,7 +42,7 @@ export class BootWatch {
   readonly voting: VotingWatch;
   readonly #parts: SupervisorParts;
   readonly #local: LocalCandidate;
-  readonly #replaced: ReplacedWatch;
+  readonly #copies: CopiesWatch;
   readonly #order: BootOrder;
   /** Null until forced-boot.json has been read. */
   #record: ForcedBoot | undefined | null = null;
@@ -53,8 +51,7 @@ export class BootWatch {
   #records: readonly ForcedBoot[] = [];
   #inconsistent: ReadonlySet<string> = new Set();
   #accepted: GenerationRange | undefined;
-  #obstacles: Pick<BootEvidence, 'replaced_disk' | 'replaced_peer' | 'rollback' | 'awaited_vm'> = {};
-  #lineageGeneration: number | undefined;
+  #obstacles: Pick<BootEvidence, 'copies' | 'awaited_vm'> = {};
   #isCompared = false;
   #hasPermitted = false;
   #advice: { readonly text: string | null; readonly since: number } = { text: null, since: 0 };
@@ -65,7 +62,7 @@ export class BootWatch {
     this.gate = new BootGate(parts);
     this.voting = new VotingWatch(parts);
     this.#local = new LocalCandidate(paths, log);
-    this.#replaced = new ReplacedWatch(parts);
+    this.#copies = new CopiesWatch(parts);
     this.#order = new BootOrder(paths, cluster);
     this.#peers = new Map(launch.peers.map((node) => [node, undefined]));
   }
@@ -103,7 +100,8 @@ export class BootWatch {
     const own = isCandidate ? await this.#publishCandidate() : [];
     const hasDisks = own !== undefined && own.length > 0;
     const mayHaveDiverged =
-      hasReplicas(launch, durable) && peerInLaterEra(durable.generation, peers) !== undefined;
+      hasReplicas(launch, durable) &&
+      [...peers.values()].some((one) => one && eraOf(one.generation) !== eraOf(durable.generation));
     const mayBootElsewhere =
       launch.boot_elsewhere && ![...peers.values()].some((one) => one?.role === 'primary');
     const none = new Map<string, never>();
@@ -113,12 +111,13 @@ export class BootWatch {
       mayBootElsewhere ? cluster.attribute('inconsistency') : none,
     ]);
     if (this.#record === null) this.#setRecord(await readForcedBoot(paths));
-    this.#obstacles = await this.#findObstacles(durable, peers);
+    const forcedBoots = [...forcedBootAttribute.parse(records).values()];
+    this.#obstacles = await this.#findObstacles(durable, peers, forcedBoots);
     this.#peers = peers;
     // This node's own attribute proves that the query worked.
     this.#isCompared = own !== undefined && (!hasDisks || candidates.has(me));
     this.#candidates = hasDisks ? new Map([...candidates, [me, own]]) : none;
-    this.#records = [...forcedBootAttribute.parse(records).values()];
+    this.#records = forcedBoots;
     this.#inconsistent = new Set(inconsistent.keys());
     // A node that has run the guest computes no more digests.
     const isComparable = ([node, other]: [string, Candidate]) =>
@@ -127,25 +126,16 @@ export class BootWatch {
     return states.has(me) && !this.evidence.is_uncompared;
   }
 
-  async #findObstacles(durable: DurableState, peers: NodeStates) {
+  async #findObstacles(durable: DurableState, peers: NodeStates, published: readonly ForcedBoot[]) {
     if ([...peers.values()].some((one) => one?.role === 'primary' || one?.role === 'replica')) {
-      this.#replaced.guestRuns();
-      withdrawSyncPoints(this.#parts);
+      this.#copies.guestRuns();
       return {};
     }
+    const records = this.#record ? [this.#record, ...published] : published;
     return {
-      ...(await this.#replaced.query(durable.generation, peers)),
-      rollback: await queryRollback(this.#parts, durable, peers),
+      copies: await this.#copies.query(durable, peers, records),
       awaited_vm: await this.#order.awaited(),
     };
-  }
-
-  /** The disks are the guest's while it runs here, and while its replica is complete. */
-  async #recordLineages({ state }: EngineStatus, { generation }: DurableState): Promise<void> {
-    const { launch, paths } = this.#parts;
-    const isCurrent = launch.copies !== 'none' && (runsGuest(state) || state === 'in-sync');
-    if (isCurrent && generation !== this.#lineageGeneration) await recordLineages(paths, generation);
-    this.#lineageGeneration = isCurrent ? generation : undefined;
   }
 
   /** Waits for the attribute, because the peers take a node state without a candidate as a node without data. */
@@ -174,10 +164,7 @@ export class BootWatch {
         await this.voting.noteConnected(engine.peer.node);
       if (engine.state === 'empty') await this.#yieldToChoice();
       else if (!hasCandidate(stateStore.known())) this.#local.cancel();
-      if (engine.state !== 'empty') {
-        this.#replaced.guestRuns();
-        withdrawSyncPoints(this.#parts);
-      }
+      if (engine.state !== 'empty') this.#copies.guestRuns();
       const durable = stateStore.known();
       if (engine.state === 'protected') await this.#endDiscard(engine.peer.node);
       const rejoin = this.#rejoin(durable);
@@ -199,7 +186,6 @@ export class BootWatch {
       this.#advise(isEmpty ? advice : undefined);
       const mayResync = durable.generation > 0 || this.gate.ownsReplicas;
       if (mayResync !== undefined) await this.#accept(session, mayResync ? rejoin.accepted : NO_GENERATIONS);
-      await this.#recordLineages(engine, durable);
     } catch (error) {
       if (error !== stateStore.failure) log.warn(messageOf(error));
     }
@@ -229,7 +215,7 @@ export class BootWatch {
       this.#peers.size > 1
         ? [...this.#peers.values()].some((one) => (one?.generation ?? 0) > durable.generation)
         : peerInLaterEra(durable.generation, this.#peers) !== undefined;
-    const isBehind = this.#obstacles.rollback?.behind === launch.node;
+    const isBehind = this.#obstacles.copies?.is_behind === true;
     if (mayBootAlone && (isOvertaken || isBehind)) await stateStore.save({ sync: 'outdated' });
     const isSpare = this.#isDiscarded() || isRedundant(this.#firstStart(durable));
     const mayOverwrite = isSpare && launch.copies === 'written' && this.gate.ownsDisks;

@@ -8,7 +8,7 @@ import { CONSTRAINT_REMEDY, isRestoring } from '../../pacemaker/fencing-constrai
 import type { NodeState } from '../../state/attribute.js';
 import type { DurableState } from '../../state/durable-state.js';
 import { isNew } from '../../state/durable-transition.js';
-import type { ForcedBoot } from '../../state/forced-boot.js';
+import { knownEras, type ForcedBoot } from '../../state/forced-boot.js';
 import { describeCandidates } from './advise.js';
 import { covers, isFirstStart, type FirstStartEvidence } from './decide-first-start.js';
 import { includesGeneration } from './decide-rejoin.js';
@@ -21,7 +21,7 @@ export interface ForceEvidence extends FirstStartEvidence {
   readonly is_inconsistent: boolean;
   /** A local disk was replaced, so it may have none of the guest's writes. */
   readonly is_replaced?: boolean;
-  /** This node has returned from a snapshot, so its generation does not show which writes it has. */
+  /** This node or one of its disks has gone back in time, so its generation does not show which writes it has. */
   readonly is_behind?: boolean;
   /** The VM has writable disks of these kinds, not counting the UEFI variables. */
   readonly has_replicated: boolean;
@@ -58,7 +58,8 @@ export function decideForceBoot(evidence: ForceEvidence): ForceDecision {
   if (reason !== undefined) return { kind: 'refuse', reason };
   const absent = [...peer_disks].flatMap(([peer, state]) => (state ? [] : [peer]));
   const known = [...peer_disks.values()].map((state) => state?.generation ?? 0);
-  const newest = Math.max(durable.generation, cluster.constraint?.generation ?? 0, ...known);
+  const generations = [durable.generation, cluster.constraint?.generation ?? 0, ...known];
+  const newest = Math.max(...generations);
   const isFirst = isFirstStart(evidence);
   // A choice among the known candidates of a first start leaves no history that could diverge.
   const generation = isFirst && absent.length === 0 ? newest + 1 : startEra(newest, evidence.now_ms);
@@ -72,6 +73,7 @@ export function decideForceBoot(evidence: ForceEvidence): ForceDecision {
     generation,
     includes: includedGenerations(evidence),
     discards: Object.fromEntries(rejected.map(([node, disks]) => [node, fingerprintOf(disks)])),
+    known_eras: knownEras(generations, evidence.earlier),
   };
   const own = candidates.get(me) ?? [];
   const losses = [...peer_disks].flatMap(([peer, state]) => {

@@ -10,7 +10,7 @@ import { selfCommand } from '../../common/self-command.js';
 import { decideColdEligibility } from '../../fencing/promotion/cold-start.js';
 import type { NodeEvidence } from '../../fencing/promotion/evidence.js';
 import type { NodeState } from '../../state/attribute.js';
-import { BITMAP_SUFFIX, lineageOf } from '../../state/bitmap-file.js';
+import { BITMAP_SUFFIX, readCopies } from '../../state/disk-copies.js';
 import { DurableStore } from '../../state/durable-state.js';
 import { readSpec } from '../../state/launch.js';
 import type { SupervisorParts } from '../cluster/parts.js';
@@ -89,14 +89,16 @@ export class NextBoot {
 
   /** Writes a lost state.json again. The engine keeps a dirty bitmap open, so it cannot replace a lost one. */
   async #checkRecords(): Promise<Problem | undefined> {
-    const { launch, paths, stateStore, log } = this.#parts;
+    const { launch, paths, engine_executable, stateStore, log } = this.#parts;
     const stored = await new DurableStore(paths).load().catch(() => undefined);
     if (stored?.vm_uuid !== launch.vm_uuid) {
       log.warn('state.json is missing or damaged; writing it again');
       await stateStore.probe();
     }
+    const copies = await readCopies(paths, engine_executable);
+    const intact = copies.filter(({ state }) => state !== 'damaged').map(({ name }) => name);
     for (const { marks } of (await readSpec(paths)).machine.disks) {
-      if (marks === null || (await lineageOf(paths, basename(marks, BITMAP_SUFFIX))) !== undefined) continue;
+      if (marks === null || intact.includes(basename(marks, BITMAP_SUFFIX))) continue;
       return {
         reason: `the dirty bitmap ${marks} on ${launch.node} is missing or damaged, so the next start would not recognize the disk`,
         cause: { code: 'bitmap-lost' },

@@ -15,7 +15,7 @@ import {
 import { advise } from '../../../src/supervisor/boot/advise.js';
 import { decideForceBoot, type ForceEvidence } from '../../../src/supervisor/boot/decide-force-boot.js';
 import { decideRejoin } from '../../../src/supervisor/boot/decide-rejoin.js';
-import { findReplacedPeer } from '../../../src/supervisor/boot/decide-replaced.js';
+import { decideCopies, type CopiesDecision } from '../../../src/fencing/promotion/decide-copies.js';
 import { decideScore, type ScoreEvidence } from '../../../src/fencing/promotion/score.js';
 import * as fencing from '../../fencing/evidence.js';
 import { persistentState } from '../../fixtures/evidence.js';
@@ -100,30 +100,44 @@ describe('the cold-start score', () => {
     });
   const clean = persistentState(5, 'n1', 'clean');
 
+  const withReplaced = (
+    node: string,
+    peer_disks: NodeStates,
+    inconsistent: string[] = [],
+    durable = clean,
+  ): CopiesDecision =>
+    decideCopies({
+      ...{ resource: 'vm1', clone: 'vm1-clone', me: 'n1', durable, peer_disks, points: new Map() },
+      replaced: new Map([[node, 'vda']]),
+      inconsistent: new Set(inconsistent),
+    });
+
   test('a replaced disk needs force-boot, which does not override boot_after', () => {
     const older = peers('4:n1:outdated:secondary');
-    expect(score(clean, older, { replaced_disk: 'vda' })).toBeNull();
-    expect(score(clean, older, { replaced_disk: 'vda', is_forced: true })).toBe(10);
+    const copies = withReplaced('n1', older);
+    expect(copies.wait?.advice?.reason).toMatch(/^vda on n1 was replaced or modified/);
+    expect(score(clean, older, { copies })).toBeNull();
+    expect(score(clean, older, { copies, is_forced: true })).toBe(10);
     expect(score(clean, older, { awaited_vm: 'db', is_forced: true })).toBeNull();
   });
 
   test("a peer's new image needs force-boot, unless it is blank or on a former spare", () => {
     const find = (state: string, ...inconsistent: string[]) =>
-      findReplacedPeer(5, peers(state), new Map([['n2', 'vda']]), new Set(inconsistent));
-    expect(
-      findReplacedPeer(1, peers('0:-:none:stopped'), new Map([['n2', 'vda']]), new Set()),
-    ).toBeUndefined();
-    const [older, replaced_peer] = [peers('4:n1:outdated:stopped'), find('4:n1:outdated:stopped')];
-    expect(score(clean, older, { replaced_peer })).toBeNull();
-    expect(score(clean, older, { replaced_peer, is_forced: true })).toBe(10);
-    expect(find('2:n1:outdated:secondary')).toEqual({ node: 'n2', disk: 'vda' });
+      withReplaced('n2', peers(state), inconsistent).wait;
+    const first = persistentState(1, 'n1', 'clean');
+    expect(withReplaced('n2', peers('0:-:none:stopped'), [], first).wait).toBeUndefined();
+    const older = peers('4:n1:outdated:stopped');
+    const copies = withReplaced('n2', older);
+    expect(score(clean, older, { copies })).toBeNull();
+    expect(score(clean, older, { copies, is_forced: true })).toBe(10);
+    expect(find('2:n1:outdated:secondary')?.refusal).toMatch(/^vda on n2 may be a new image/);
     expect(find('2:n1:outdated:stopped')).toBeUndefined();
     expect(find('4:n1:outdated:secondary', 'n2')).toBeUndefined();
   });
 
   test('none of these holds a failover back', () => {
     const engine = { role: 'secondary', state: 'in-sync' } as const;
-    const boot = { replaced_disk: 'vda', replaced_peer: { node: 'n2', disk: 'vda' }, awaited_vm: 'db' };
+    const boot = { copies: withReplaced('n1', peers('4:n1:outdated:secondary')), awaited_vm: 'db' };
     expect(score(persistentState(5, 'n2', 'protected'), peers('-'), boot, { engine })).toBe(1000);
   });
 
@@ -251,9 +265,26 @@ describe('force-boot', () => {
     expect(force({ ...firstStart, candidates: candidates([X], [Y]) })).toMatchObject({ record, absent: [] });
   });
 
-  test('a wrong clock still gives a later era', () => {
-    for (const now_ms of [0, NOW_MS, Date.UTC(2200, 0)])
-      expect(eraOf(startEra(FORCED + 3, now_ms) ?? 0)).toBe(eraOf(FORCED) + 1);
+  test.for([0, NOW_MS - 60_000, Date.UTC(2200, 0)])(
+    'the wrong clock %d gives distinct later eras',
+    (now_ms) => {
+      const eras = [now_ms, now_ms + 1234].map((time) => eraOf(startEra(FORCED + 3, time) ?? 0));
+      expect(Math.min(...eras)).toBeGreaterThan(eraOf(FORCED));
+      expect(new Set(eras).size).toBe(2);
+    },
+  );
+
+  test('the record names the eras of the nodes, and those that an earlier forced boot knew of', () => {
+    expect(force()).toMatchObject({ record: { known_eras: [0] } });
+    const earlier = { generation: FORCED, includes: [], discards: {}, known_eras: [0] };
+    const again = {
+      durable: persistentState(FORCED + 1, 'n1', 'clean'),
+      earlier,
+      cluster: fencing.cluster(),
+    };
+    expect(force({ ...again, peer_disks: peers('7000001:n2:clean:secondary') })).toMatchObject({
+      record: { known_eras: [0, eraOf(FORCED), 7] },
+    });
   });
 
   test.each<[string, Partial<ForceEvidence>, DurableState, boolean]>([

@@ -15,7 +15,6 @@ vi.mock('node:timers/promises', async () => ({ setTimeout: (await import('./proc
 vi.mock('node:fs/promises', async (original) =>
   (await import('../../fake-files.js')).noFiles(await original()),
 );
-vi.mock('../../../../src/state/disk-lineage.js');
 vi.mock('../../../../src/pacemaker/tools.js', { spy: true });
 
 const SEEDS = Number(process.env['KEMARI_WITNESS_SEEDS'] ?? 30);
