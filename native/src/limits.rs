@@ -247,6 +247,12 @@ pub const BITMAP_CLEAN_INTERVAL: Duration = Duration::from_secs(30);
 pub const FIRST_ACK_GRACE: Duration = Duration::from_millis(50);
 /// Minimum time between two sync points of the replicated disks. Each costs both hosts one flush of a bitmap file.
 pub const SYNC_POINT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often the sample of a replicated disk gains entries while the disk is written.
+pub const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The entries that it gains each time. Each can later make one write wait for a flush of the bitmap file.
+pub const SAMPLE_ENTRIES_PER_INTERVAL: usize = 2;
 /// Interval at which a secondary makes an NFS server recall the delegations on the shared disks.
 pub const DELEGATION_RECALL_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum unsent disk data while guest RAM is being sent. The remainder is sent with the guest paused.

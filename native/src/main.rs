@@ -1,7 +1,7 @@
 //! `kemari-engine`: one per resource and node, child of `kemari supervise`.
 
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
@@ -91,6 +91,26 @@ enum Tool {
         /// The image or the device.
         path: PathBuf,
     },
+    /// Describe the dirty bitmaps in a state directory, for the agent. Prints one JSON array.
+    Copies {
+        /// The state directory of a VM.
+        directory: PathBuf,
+    },
+    /// Declare a replicated disk inconsistent, for `kemari invalidate`.
+    Invalidate {
+        /// The dirty bitmap.
+        bitmap: PathBuf,
+    },
+    /// Declare a replicated disk the newest copy, for `kemari restore`.
+    MarkRestored {
+        /// The dirty bitmap.
+        bitmap: PathBuf,
+        /// The label of the restored disk.
+        label: String,
+        /// The highest sync point of any other copy.
+        #[arg(long, value_name = "POINT")]
+        above: u64,
+    },
     /// Check the disks and describe the machine without starting it, for `kemari adopt`. Prints one JSON object.
     Probe {
         /// The specification.
@@ -108,6 +128,11 @@ enum Tool {
         #[arg(long, value_name = "FAULT")]
         inject: Option<selftest::Fault>,
     },
+}
+
+fn print_copies(directory: &Path) -> Result<(), Box<dyn std::error::Error>> {
+    let copies = serde_json::to_string(&disk::describe_copies(directory)?)?;
+    Ok(writeln!(std::io::stdout(), "{copies}")?)
 }
 
 fn run_tool(tool: Tool) -> ExitCode {
@@ -133,6 +158,19 @@ fn run_tool(tool: Tool) -> ExitCode {
             .and_then(|identity| writeln!(std::io::stdout(), "{identity}"))
             .map(|()| ExitCode::SUCCESS)
             .map_err(|error| format!("failed to identify {}: {error}", path.display())),
+        Tool::Copies { directory } => print_copies(&directory)
+            .map(|()| ExitCode::SUCCESS)
+            .map_err(|error| report::chain(&*error)),
+        Tool::Invalidate { bitmap } => disk::invalidate(&bitmap)
+            .map(|()| ExitCode::SUCCESS)
+            .map_err(|error| report::chain(&error)),
+        Tool::MarkRestored {
+            bitmap,
+            label,
+            above,
+        } => disk::mark_restored(&bitmap, &label, above)
+            .map(|()| ExitCode::SUCCESS)
+            .map_err(|error| report::chain(&error)),
         Tool::Probe { spec } => probe::run(&spec)
             .map(|()| ExitCode::SUCCESS)
             .map_err(|error| report::chain(&*error)),

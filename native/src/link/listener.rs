@@ -81,7 +81,7 @@ impl<T: Transport> IncomingPeer<T> {
     pub fn welcome(self, welcome: &Welcome, now: Instant) -> Result<Link<T>, LinkError> {
         let payload = welcome.to_payload().map_err(io::Error::other)?;
         let opened = self.answer(ControlKind::Welcome, &payload)?;
-        Ok(Link::new(opened, now))
+        Ok(Link::new(opened, now).with_protocol(welcome.protocol))
     }
 
     /// Sends `Refuse` and closes the connection. Ignores send errors.

@@ -26,7 +26,7 @@ use self::send_limits::Limited;
 use crate::limits::HEARTBEAT;
 use crate::support::clock::Clock;
 use crate::sys::tcp_info::TcpInfo;
-use crate::wire::limits::HEADER_BYTES;
+use crate::wire::limits::{HEADER_BYTES, PROTOCOL_MIN};
 use crate::wire::{
     ControlKind, Encoder, Filled, FrameError, FrameReader, Outgoing, Progress, Refuse, SendState,
 };
@@ -154,6 +154,8 @@ pub struct Link<T> {
     pub outgoing: Outgoing,
     /// Whether the peer has sent an ack on this connection, which confirms that it is alive.
     pub confirmed: bool,
+    /// The negotiated protocol version.
+    pub protocol: u16,
     direction: SendState,
     /// The write position, and when it last advanced or the queue was empty.
     progress: (Written, Instant),
@@ -183,12 +185,20 @@ impl<T: Transport> Link<T> {
             reader: opened.reader,
             outgoing: opened.outgoing,
             confirmed: false,
+            protocol: PROTOCOL_MIN,
             direction: opened.direction,
             progress: ((0, false), now),
             arrivals: 0,
             heartbeat,
             limits: SendLimits::default(),
         }
+    }
+
+    /// Sets the protocol version from `Welcome`.
+    #[must_use]
+    pub fn with_protocol(mut self, protocol: u16) -> Self {
+        self.protocol = protocol;
+        self
     }
 
     /// See [`Transport::allow_sender_thread`].

@@ -3,18 +3,23 @@
 //! ```text
 //! DiskMarks  copy, then the dirty bitmap: one bit per disk region, lowest first
 //! DiskBegin  copy*
-//! copy       disk u8, id 16 bytes, own sync point u64, common sync point u64
+//! copy       disk u8, id 16 bytes, own sync point u64, common sync point u64; then the boots, if bit 7 of `disk` is set
 //! ```
 
 use uuid::Uuid;
 
-use crate::disk::{Identity, ReplicaBitmap, SyncPoints};
+use crate::disk::{Boots, Identity, ReplicaBitmap, SyncPoints};
+
+const HAS_BOOTS: u8 = 0x80;
 
 fn put(copy: &Identity, payload: &mut Vec<u8>) {
-    payload.push(copy.disk);
+    payload.push(copy.disk | if copy.has_boots { HAS_BOOTS } else { 0 });
     payload.extend_from_slice(copy.id.as_bytes());
     payload.extend(copy.points.own.to_le_bytes());
     payload.extend(copy.points.common.to_le_bytes());
+    if copy.has_boots {
+        copy.points.boots.encode(payload);
+    }
 }
 
 fn take<const BYTES: usize>(payload: &mut &[u8]) -> Option<[u8; BYTES]> {
@@ -28,8 +33,19 @@ fn read(payload: &mut &[u8]) -> Option<Identity> {
     let id = Uuid::from_bytes(take(payload)?);
     let own = u64::from_le_bytes(take(payload)?);
     let common = u64::from_le_bytes(take(payload)?);
-    let points = SyncPoints { own, common };
-    Some(Identity { disk, id, points })
+    let has_boots = disk & HAS_BOOTS != 0;
+    let boots = if has_boots {
+        Boots::decode(payload)?
+    } else {
+        Boots::default()
+    };
+    let points = SyncPoints { own, common, boots };
+    Some(Identity {
+        disk: disk & !HAS_BOOTS,
+        id,
+        points,
+        has_boots,
+    })
 }
 
 /// Encodes a `DiskMarks` payload.
@@ -69,18 +85,24 @@ pub fn decode_copies(mut payload: &[u8]) -> Option<Vec<Identity>> {
 mod tests {
     use super::*;
 
-    fn copy(disk: u8, points: SyncPoints) -> Identity {
+    fn copy(disk: u8) -> Identity {
+        let points = SyncPoints::at(3).booted(8).shared(5).booted(9);
         let id = Uuid::from_u128(disk.into());
-        Identity { disk, id, points }
+        Identity {
+            disk,
+            id,
+            points,
+            has_boots: true,
+        }
     }
 
     #[test]
     fn identities_and_bitmaps_round_trip() {
-        let points = SyncPoints { own: 7, common: 5 };
-        let copies = [copy(1, points), copy(9, points)];
+        let mut copies = [copy(1), copy(9)];
+        copies[1].drop_boots();
         let payload = encode_copies(&copies);
         assert_eq!(decode_copies(&payload), Some(copies.to_vec()));
-        assert_eq!(decode_copies(&payload[1..]), None);
+        assert_eq!(decode_copies(&payload[..payload.len() - 1]), None);
         let marked = ReplicaBitmap {
             copy: copies[0],
             marks: vec![1, 2, 3],

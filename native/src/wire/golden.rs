@@ -161,6 +161,10 @@ fn connection() -> Vec<u8> {
     add_references(&mut encoder, first, &opening);
     encoder.disk_marks(7, &marked());
     encoder.control(ControlKind::SyncPoint, 7, 9, &[1]);
+    let mut with_boots = marked();
+    with_boots.copy.points = with_boots.copy.points.booted(5);
+    with_boots.copy.has_boots = true;
+    encoder.disk_marks(7, &with_boots);
     // A later protocol version appends its frames here.
     wire.extend(written(&mut outgoing, &[]));
     wire
@@ -210,7 +214,11 @@ fn marked() -> ReplicaBitmap {
         copy: Identity {
             disk: 1,
             id: Uuid::from_u128(5),
-            points: SyncPoints { own: 8, common: 6 },
+            points: SyncPoints {
+                common: 6,
+                ..SyncPoints::at(8)
+            },
+            has_boots: false,
         },
         marks: vec![9; 3],
     }

@@ -7,7 +7,9 @@ pub const PROTOCOL_MIN: u16 = 16;
 /// The first release that supports [`PROTOCOL_MIN`].
 pub const OLDEST_PEER_RELEASE: &str = "0.8.0";
 /// The newest protocol version that this engine supports.
-pub const PROTOCOL_MAX: u16 = 16;
+pub const PROTOCOL_MAX: u16 = 17;
+/// The oldest protocol version in which a disk replica names its boots.
+pub const PROTOCOL_BOOTS: u16 = 17;
 
 /// The largest window that a secondary may offer, in blocks.
 pub const MAX_WINDOW_BLOCKS: u32 = 1 << 18;

@@ -74,6 +74,7 @@
 //! | version | changed |
 //! |---|---|
 //! | 16 | the version of release 0.8.0 |
+//! | 17 | `DiskMarks` names the cold boots of a disk replica, and `DiskBegin` then does too |
 
 pub mod addresses;
 pub mod compare;

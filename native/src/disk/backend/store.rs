@@ -32,6 +32,7 @@ use crate::disk::backend::writeback_error::WritebackError;
 use crate::disk::nbd::Export;
 use crate::disk::replication::bitmap::{Bitmap, InFlightWrite};
 use crate::disk::replication::permit::revoke_permit;
+use crate::disk::replication::sample::Entry;
 use crate::spec::ErrorPolicy;
 use crate::support::report;
 
@@ -224,8 +225,31 @@ impl Store {
         Ok(beginning)
     }
 
+    /// Whether the closed backend still has the data of each entry. Ignores an entry beyond its end.
+    ///
+    /// # Errors
+    /// The I/O error of the backend.
+    pub fn has_sample(&self, sample: &[Entry]) -> io::Result<bool> {
+        if sample.is_empty() {
+            return Ok(true);
+        }
+        let (backing, bytes) = self.place.open(true)?;
+        let blocks = Blocks::new(backing, self.block_bytes, Arc::default());
+        for entry in sample.iter().filter(|entry| entry.range().end <= bytes) {
+            let mut data = Buffer::new(in_memory(entry.bytes.into()));
+            blocks.read(entry.offset, &mut data)?;
+            if Entry::of(entry.offset, &data) != *entry {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     /// Records a clean close, so that later external writes can be detected. The bitmap does not cover such writes.
     pub fn record_clean_close(&self) {
+        if let Some(marks) = self.marks().filter(|marks| !marks.is_in_use()) {
+            marks.complete_sample();
+        }
         if let Some(marks) = &self.marks
             && !marks.is_in_use()
             && let Ok(known) = self.known("")
@@ -451,7 +475,7 @@ impl Store {
     /// # Errors
     /// See [`Store::read`].
     pub fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        let _in_flight = self.mark(&(offset..offset + data.len() as u64))?;
+        let in_flight = self.mark(&(offset..offset + data.len() as u64))?;
         if let Some(marks) = &self.marks
             && offset < BEGINNING_BYTES
             && !marks.has_content()
@@ -460,7 +484,11 @@ impl Store {
             let noted = self.activity.count(|| marks.note_content());
             noted.map_err(io::Error::other)?;
         }
-        self.with(|blocks| blocks.write(offset, data))
+        self.with(|blocks| blocks.write(offset, data))?;
+        if let Some(in_flight) = in_flight {
+            in_flight.succeed(data);
+        }
+        Ok(())
     }
 
     /// Writes zeroes. With `unmap`, the range may be deallocated.
@@ -510,7 +538,10 @@ impl Store {
     /// # Errors
     /// See [`Store::read`]. After a failure, earlier writes may be lost even if a later flush succeeds.
     pub fn flush(&self) -> io::Result<()> {
-        self.with(Blocks::flush)
+        match &self.marks {
+            Some(marks) => marks.flush(|| self.with(Blocks::flush)),
+            None => self.with(Blocks::flush),
+        }
     }
 }
 

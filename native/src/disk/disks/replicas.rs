@@ -3,11 +3,12 @@
 use std::io;
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use super::Disks;
 use crate::disk::backend::read_errors::ReadFailures;
 use crate::disk::backend::store::Store;
+use crate::disk::backend::store_error::StoreError;
 use crate::disk::backend::writeback_error::WritebackError;
 use crate::disk::frontend::bulk_log::DiskRead;
 use crate::disk::replication::bitmap::Bitmap;
@@ -118,6 +119,17 @@ impl DiskReplicas for Disks {
         marked(&self.shared.stores).count()
     }
 
+    fn record_boot(&self) -> Result<(), StoreError> {
+        for store in &self.shared.stores {
+            let recorded = store.marks().map_or(Ok(()), Bitmap::record_boot);
+            recorded.map_err(|error| StoreError::Open {
+                store: store.name(),
+                source: io::Error::other(error),
+            })?;
+        }
+        Ok(())
+    }
+
     fn marks(&self) -> Vec<ReplicaBitmap> {
         // The dirty bitmaps cover any write that failed.
         let _ = self.finish_receiving(COPY_STUCK_AFTER);
@@ -133,6 +145,7 @@ impl DiskReplicas for Disks {
                     disk,
                     id: marks.copy().id,
                     points: marks.points(),
+                    has_boots: true,
                 },
             })
             .collect()
@@ -200,7 +213,7 @@ impl DiskReplicas for Disks {
     fn advance_points(&self) -> bool {
         let mut has_advanced = false;
         for marks in marked(&self.shared.stores) {
-            has_advanced |= marks.with_exchange(|exchange| exchange.advance(SystemTime::now()));
+            has_advanced |= marks.with_exchange(PointExchange::advance);
         }
         if has_advanced {
             record_pending(&self.shared);

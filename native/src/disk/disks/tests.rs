@@ -534,6 +534,7 @@ fn flush_error_during_resync_reaches_guest() {
     // An unrelated replica ID forces a full resync.
     let copy = Identity {
         points: crate::disk::SyncPoints::default(),
+        has_boots: true,
         disk: 0,
         id: Uuid::nil(),
     };

@@ -4,10 +4,11 @@
 //! Each host durably marks a chunk dirty before it writes to the chunk. After any crash, the union of both bitmaps therefore
 //! covers all differences. Bits are cleared lazily once both replicas match. The file holds a superset of the dirty bits, so
 //! random writes rarely wait for a bitmap update. [Sync points](super::sync_points) extend this guarantee to a host that
-//! returns from a snapshot.
+//! returns from a snapshot, and the [sample](super::sample) to a disk that does so alone.
 
 mod points;
 mod resize;
+mod sample;
 mod state;
 
 use std::fs::File;
@@ -17,7 +18,6 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
-use std::time::SystemTime;
 
 use fixedbitset::FixedBitSet;
 use uuid::Uuid;
@@ -25,11 +25,13 @@ use uuid::Uuid;
 use self::state::State;
 use super::bitmap_file::{
     DiskReplicaState, Header, PAGE_BITS, PAGE_BYTES, decode_bits, decode_header, encode_file,
-    encode_header, full, open, put_page, read_points, replace_file,
+    encode_header, full, open, put_page, replace_file,
 };
 use super::dirty_set::DirtySet;
+use super::history_file::History;
 use super::lineage::new_lineage;
-use super::sync_points::{PointExchange, SyncPoints};
+use super::sample::{Entry, Sampler};
+use super::sync_points::PointExchange;
 use crate::disk::backend::identity::StorageIdentity;
 
 /// Minimum chunk size. A large disk uses larger chunks to stay within the maximum chunk count.
@@ -73,7 +75,7 @@ pub struct Bitmap {
     users: AtomicUsize,
     /// A lock-free copy of the header flag.
     has_content: AtomicBool,
-    /// Held while the header or the sync points are written. Never lock it while holding `state`.
+    /// Held while the header, the history or the sample is written. Never lock it while holding `state`.
     header: Mutex<Header>,
     state: Mutex<State>,
     /// Serializes writes of bitmap pages. Never lock it while holding `state`.
@@ -86,12 +88,25 @@ pub struct InFlightWrite<'a> {
     bitmap: &'a Bitmap,
     /// In bytes, because a resize can change the chunk size.
     range: Range<u64>,
+    /// Whether the write has marked its chunks.
+    is_marked: bool,
+    entry: Option<Entry>,
+}
+
+impl InFlightWrite<'_> {
+    /// Ends a write that has stored `data`.
+    pub fn succeed(mut self, data: &[u8]) {
+        self.entry = Some(Entry::of(self.range.start, data));
+    }
 }
 
 impl Drop for InFlightWrite<'_> {
     fn drop(&mut self) {
         let mut state = self.bitmap.lock();
-        state.marks.end(&self.bitmap.chunks_of(&self.range));
+        if self.is_marked {
+            state.marks.end(&self.bitmap.chunks_of(&self.range));
+        }
+        state.sampler.end_write(&self.range, self.entry);
     }
 }
 
@@ -106,16 +121,24 @@ impl Bitmap {
         known: &StorageIdentity,
         contents: Contents,
     ) -> Result<Self, BitmapError> {
-        Self::create_with_id(path, bytes, known, contents, new_lineage())
+        Self::create_with_id(
+            path,
+            bytes,
+            known,
+            contents,
+            new_lineage(),
+            History::default(),
+        )
     }
 
-    /// Like [`Bitmap::create`], with the replica ID `id`.
+    /// Like [`Bitmap::create`], with the replica ID `id` and a `history`.
     pub(super) fn create_with_id(
         path: &Path,
         bytes: u64,
         known: &StorageIdentity,
         contents: Contents,
         id: Uuid,
+        history: History,
     ) -> Result<Self, BitmapError> {
         let copy = DiskReplicaState {
             id,
@@ -126,11 +149,10 @@ impl Bitmap {
             has_content: contents != Contents::Blank,
             ..Header::new(bytes, copy, known)
         };
-        let points = SyncPoints::new(SystemTime::now());
-        let written = replace_file(path, &encode_file(header, &marks, points));
+        let written = replace_file(path, &encode_file(header, &marks, &history));
         written
             .and_then(|()| open(path))
-            .map(|file| Self::of(path, file, known, header, marks, points))
+            .map(|file| Self::of(path, file, known, header, marks, history))
             .map_err(|source| of_path(path, source))
     }
 
@@ -155,15 +177,16 @@ impl Bitmap {
         match read.and_then(|()| file.read_exact(&mut bits)) {
             Ok(()) => {
                 let header = decode_header(&header).filter(|header| header.matches(bytes, known));
+                let Some(header) = header else {
+                    return Ok(None);
+                };
                 let marks = decode_bits(&bits, chunks(bytes));
-                let points = read_points(&file, marks.len());
-                let points = points.map_err(|source| of_path(path, source))?;
-                let found = header.map(|header| Self::of(path, file, known, header, marks, points));
+                let history =
+                    History::read(&file, &header).map_err(|source| of_path(path, source))?;
+                let found = Self::of(path, file, known, header, marks, history);
                 // Clear the clean-close timestamp, because the disk is in use again.
-                found
-                    .iter()
-                    .try_for_each(|found| found.record_clean_close(0))?;
-                Ok(found)
+                found.record_clean_close(0)?;
+                Ok(Some(found))
             }
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(None),
             Err(source) => Err(of_path(path, source)),
@@ -176,7 +199,7 @@ impl Bitmap {
         known: &StorageIdentity,
         header: Header,
         marks: FixedBitSet,
-        points: SyncPoints,
+        history: History,
     ) -> Self {
         Self {
             path: path.to_owned(),
@@ -189,7 +212,10 @@ impl Bitmap {
             state: Mutex::new(State {
                 copy: header.copy,
                 marks: DirtySet::new(marks.clone()),
-                exchange: PointExchange::new(points),
+                exchange: PointExchange::new(history.points),
+                standing: history.standing,
+                sampler: Sampler::new(history.sample),
+                is_sampling: false,
                 wanted: marks.clone(),
                 durable: marks,
             }),
@@ -254,6 +280,7 @@ impl Bitmap {
 
     /// Records that one handle to the disk has been closed.
     pub fn exit(&self) {
+        self.lock().sampler.forget_unflushed();
         self.users.fetch_sub(1, Ordering::SeqCst);
     }
 
@@ -342,19 +369,25 @@ impl Bitmap {
     /// See [`Bitmap::mark`].
     pub fn write(&self, range: &Range<u64>) -> io::Result<InFlightWrite<'_>> {
         let mut state = self.lock();
-        let range = if state.records_writes() {
-            range.clone()
-        } else {
-            0..0
-        };
-        let chunks = self.chunks_of(&range);
-        state.marks.begin(chunks.clone());
-        let missing = state.want(chunks).map(|chunks| self.range_of(&chunks));
+        let is_marked = state.records_writes();
+        let mut missing = None;
+        if is_marked {
+            let chunks = self.chunks_of(range);
+            state.marks.begin(chunks.clone());
+            missing = state.want(chunks).map(|chunks| self.range_of(&chunks));
+        }
+        state.sampler.begin_write(range);
+        let is_sampled = state.sampler.is_stored(range);
         drop(state);
         let in_flight = InFlightWrite {
             bitmap: self,
-            range,
+            range: range.clone(),
+            is_marked,
+            entry: None,
         };
+        if is_sampled {
+            self.withdraw_sample(range);
+        }
         missing.map_or(Ok(()), |range| self.save(&range))?;
         Ok(in_flight)
     }
@@ -503,7 +536,7 @@ pub fn chunk_bytes(bytes: u64) -> u64 {
     least.max(CHUNK_BYTES)
 }
 
-fn chunks(bytes: u64) -> usize {
+pub(super) fn chunks(bytes: u64) -> usize {
     usize::try_from(bytes.div_ceil(chunk_bytes(bytes))).expect("the chunk count is bounded")
 }
 

@@ -3,34 +3,36 @@
 //! ```text
 //! one page: header (see `encode_header()`)
 //! then one bit per chunk, least significant bit first, in whole pages
-//! then the sync points (see `encode_points()`), which releases up to 0.7.0 omit and ignore
+//! then the history and the sample (see `history_file.rs`)
 //! ```
 //! `kemari invalidate` replaces the file with the line [`INVALIDATED`]. `kemari restore` replaces it with [`RESTORED`], the
-//! previous replica ID, a newline and the disk's [label](super::overwrite::label_of).
+//! previous replica ID, a space, a sync point, a newline and the disk's [label](super::overwrite::label_of).
 //!
 //! Bitmap pages are updated in place. A torn write leaves a mix of old and new bits, which is safe. No caller relies on a
 //! new bit before the write completes, and a bit that is being cleared is already obsolete.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use fixedbitset::FixedBitSet;
 use uuid::Uuid;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::bitmap::chunks;
+use super::history_file::History;
 use super::sync_points::SyncPoints;
 use crate::disk::backend::identity::StorageIdentity;
 
 const MAGIC: [u8; 8] = *b"KEMARIbm";
 const VERSION: u32 = 3;
-const POINTS_MAGIC: [u8; 8] = *b"KEMARIsp";
-const POINTS_BYTES: usize = 32;
 /// Declares the disk inconsistent. A release that does not know this line treats the bitmap as lost.
-const INVALIDATED: &[u8] = b"KEMARI invalidated\n";
+pub(super) const INVALIDATED: &[u8] = b"KEMARI invalidated\n";
 /// Declares that the disk has new contents but keeps its lineage.
 const RESTORED: &str = "KEMARI restored ";
+/// The point of a restore that has recorded none. It exceeds the time in milliseconds, which release 0.8.0 has used as a point.
+const UNRECORDED_RESTORE_POINT: u64 = 1 << 48;
 pub(super) const PAGE_BYTES: usize = 4096;
 pub(super) const PAGE_BITS: usize = PAGE_BYTES * 8;
 
@@ -102,6 +104,7 @@ pub(super) enum Record {
     /// `id` is the replica ID before the restore, and `disk` is the label of the restored disk.
     Restored {
         id: Uuid,
+        point: u64,
         disk: String,
     },
     /// The file is missing, unreadable or corrupt.
@@ -116,6 +119,23 @@ impl Record {
         record.unwrap_or(Self::Nothing)
     }
 
+    /// Reads `file` from its start. A file that lacks some of its bits is corrupt.
+    pub(super) fn with_history(file: &File) -> io::Result<(Self, History)> {
+        let mut page = Vec::new();
+        file.take(PAGE_BYTES as u64).read_to_end(&mut page)?;
+        let record = Self::decode(&page).unwrap_or(Self::Nothing);
+        let mut history = History::default();
+        match &record {
+            Self::Bitmap(header) if file.metadata()?.len() < history_offset(header.bytes) => {
+                return Ok((Self::Nothing, history));
+            }
+            Self::Bitmap(header) => history = History::read(file, header)?,
+            Self::Restored { point, .. } => history.points = SyncPoints::at(*point),
+            Self::Invalidated | Self::Nothing => {}
+        }
+        Ok((record, history))
+    }
+
     fn decode(page: &[u8]) -> Option<Self> {
         if page == INVALIDATED {
             return Some(Self::Invalidated);
@@ -124,11 +144,20 @@ impl Record {
             return decode_header(page.first_chunk()?).map(Self::Bitmap);
         };
         let (id, disk) = str::from_utf8(rest).ok()?.split_once('\n')?;
+        let (id, point) = match id.split_once(' ') {
+            Some((id, point)) => (id, point.parse().ok()?),
+            None => (id, UNRECORDED_RESTORE_POINT),
+        };
         Some(Self::Restored {
             id: id.parse().ok()?,
+            point,
             disk: disk.to_owned(),
         })
     }
+}
+
+pub(super) fn encode_restored(id: Uuid, point: u64, label: &str) -> String {
+    format!("{RESTORED}{} {point}\n{label}", id.simple())
 }
 
 /// The previous state of a disk, according to a bitmap that no longer matches it.
@@ -182,12 +211,12 @@ pub(super) fn replace_file(path: &Path, contents: &[u8]) -> io::Result<()> {
 }
 
 /// The contents of a whole bitmap file.
-pub(super) fn encode_file(header: Header, marks: &FixedBitSet, points: SyncPoints) -> Vec<u8> {
+pub(super) fn encode_file(header: Header, marks: &FixedBitSet, history: &History) -> Vec<u8> {
     let mut contents = encode_header(header).to_vec();
     for page in 0..marks.len().div_ceil(PAGE_BITS) {
         contents.extend(page_of(marks, page));
     }
-    contents.extend(encode_points(points));
+    contents.extend(history.encode());
     contents
 }
 
@@ -227,46 +256,9 @@ pub(super) fn decode_header(page: &[u8; PAGE_BYTES]) -> Option<Header> {
     (encode_header(header) == *page).then_some(header)
 }
 
-/// The position of the sync points in a file with `chunks` bits.
-pub(super) fn points_offset(chunks: usize) -> u64 {
-    ((1 + chunks.div_ceil(PAGE_BITS)) * PAGE_BYTES) as u64
-}
-
-/// The record lies within one sector, so a write cannot tear it. `src/state/bitmap-file.ts` reads it too.
-///
-/// ```text
-/// 8 magic, u64 own point, u64 common point, u64 xxh3 of the preceding bytes
-/// ```
-pub(super) fn encode_points(points: SyncPoints) -> [u8; POINTS_BYTES] {
-    let mut record = [0; POINTS_BYTES];
-    record[..8].copy_from_slice(&POINTS_MAGIC);
-    record[8..16].copy_from_slice(&points.own.to_le_bytes());
-    record[16..24].copy_from_slice(&points.common.to_le_bytes());
-    let checksum = xxh3_64(&record[..24]);
-    record[24..].copy_from_slice(&checksum.to_le_bytes());
-    record
-}
-
-/// Reads the sync points of a file with `chunks` bits. A missing or corrupt record has none.
-pub(super) fn read_points(file: &File, chunks: usize) -> io::Result<SyncPoints> {
-    let mut record = [0; POINTS_BYTES];
-    match file.read_exact_at(&mut record, points_offset(chunks)) {
-        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-            return Ok(SyncPoints::default());
-        }
-        read => read?,
-    }
-    let words = record.as_chunks().0;
-    let points = SyncPoints {
-        own: u64::from_le_bytes(words[1]),
-        common: u64::from_le_bytes(words[2]),
-    };
-    let is_valid = encode_points(points) == record;
-    Ok(if is_valid {
-        points
-    } else {
-        SyncPoints::default()
-    })
+/// The position of the history in the file of a disk with `bytes`.
+pub(super) fn history_offset(bytes: u64) -> u64 {
+    ((1 + chunks(bytes).div_ceil(PAGE_BITS)) * PAGE_BYTES) as u64
 }
 
 const WORD_BYTES: usize = size_of::<usize>();

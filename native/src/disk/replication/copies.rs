@@ -18,8 +18,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use uuid::Uuid;
 
+use super::boots::Boots;
 use super::sync_points::SyncPoints;
 use crate::disk::backend::read_errors::ReadFailures;
+use crate::disk::backend::store_error::StoreError;
 use crate::disk::backend::writeback_error::WritebackError;
 use crate::disk::frontend::bulk_log::DiskRead;
 use crate::disk::writeback::writes::Writes;
@@ -36,6 +38,15 @@ pub struct Identity {
     pub id: Uuid,
     /// The sync points that the replica has recorded.
     pub points: SyncPoints,
+    /// Whether both engines record boots. A peer of release 0.8.0 does not, so `points` then has none.
+    pub has_boots: bool,
+}
+
+impl Identity {
+    /// Leaves out the boots, for a peer that does not record them.
+    pub fn drop_boots(&mut self) {
+        (self.has_boots, self.points.boots) = (false, Boots::default());
+    }
 }
 
 /// A disk replica on the secondary, with its dirty bitmap.
@@ -72,6 +83,14 @@ pub trait DiskReplicas {
     /// The number of replicated disks.
     fn copies(&self) -> usize {
         0
+    }
+
+    /// Primary: records a cold boot, before the guest runs. Blocks until the record is durable.
+    ///
+    /// # Errors
+    /// A [`StoreError`] that names the disk.
+    fn record_boot(&self) -> Result<(), StoreError> {
+        Ok(())
     }
 
     /// Secondary: returns the local dirty bitmaps. Waits for pending writes.

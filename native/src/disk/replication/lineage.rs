@@ -16,15 +16,20 @@ pub fn new_lineage() -> Uuid {
     random.with_version(Version::Custom).into_uuid()
 }
 
+/// The upper half of `id`.
+pub fn lineage_of(id: Uuid) -> u64 {
+    id.as_u64_pair().0
+}
+
 /// Returns a new replica ID with the lineage of `id`.
 pub fn renew(id: Uuid) -> Uuid {
-    Uuid::from_u64_pair(id.as_u64_pair().0, Uuid::new_v4().as_u64_pair().1)
+    Uuid::from_u64_pair(lineage_of(id), Uuid::new_v4().as_u64_pair().1)
 }
 
 /// Whether two replicas of one target name are copies of the same disk. All replicas that an earlier release made are.
 pub fn are_related(one: Uuid, other: Uuid) -> bool {
     let is_old = |id: Uuid| id.get_version() == Some(Version::Random);
-    one.as_u64_pair().0 == other.as_u64_pair().0 || (is_old(one) && is_old(other))
+    lineage_of(one) == lineage_of(other) || (is_old(one) && is_old(other))
 }
 
 #[cfg(test)]

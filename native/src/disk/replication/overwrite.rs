@@ -1,5 +1,5 @@
 //! Decides whether a resync may overwrite a disk. Without a permit, the disk must be an unrelated blank one, or a copy of the
-//! source that is not provably newer.
+//! source that has shared no write which the source lacks.
 
 use std::{fs, io};
 
@@ -21,7 +21,7 @@ pub(super) fn admit<'a>(
     let mut is_any_foreign = false;
     for (store, marks, source) in targets {
         let is_foreign = !are_related(marks.copy().id, source.id);
-        let is_newer = marks.copy().is_consistent && source.points.is_behind(marks.points());
+        let is_newer = marks.copy().is_consistent && source.points.lacks(&marks.points());
         if !is_foreign && !is_newer {
             continue;
         }

@@ -13,7 +13,6 @@ use super::overwrite::admit;
 use super::permit::{forget_refusal, revoke_permit};
 use super::recognition::forget_former_disks;
 use super::sending::{BitmapCleaner, marked};
-use super::sync_points::SyncPoints;
 use crate::disk::backend::lock::OtherHolders;
 use crate::disk::backend::store::Store;
 use crate::disk::backend::store_error::StoreError;
@@ -317,10 +316,9 @@ impl Inner {
                         id: source.id,
                         is_consistent: false,
                     };
-                    let point = source.points.own;
                     let done = marks.set_copy(copy).and_then(|()| {
                         marks.mark_clean();
-                        marks.begin_points(SyncPoints::shared(point))?;
+                        marks.begin_points(source.points.shared(source.points.own))?;
                         marks.save_cleared()
                     });
                     done.map_err(|error| store.lost(io::Error::other(error)))?;

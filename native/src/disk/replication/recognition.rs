@@ -5,6 +5,7 @@
 //! | is unchanged, its host has crashed, or `kemari resize` has grown it | loaded | kept |
 //! | is a block device with a unique identity that has grown | loaded; the added range is dirty | kept |
 //! | has grown otherwise, or `kemari restore` has written it | new | kept |
+//! | lacks a write of its [sample](super::sample), and shows no other change | new, and older than every other copy | kept |
 //! | was modified externally, or is another disk | new | new |
 //!
 //! The bitmap of a displaced disk is kept as `DISK.DIGEST.former` until a resync overwrites its successor. The disk is
@@ -15,10 +16,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::bitmap::{Bitmap, BitmapError, Contents, of_path};
-use super::bitmap_file::{PreviousState, Record, store_digest};
+use super::bitmap_file::{Header, PreviousState, Record, store_digest};
 use super::capacity;
+use super::history_file::History;
 use super::lineage::{new_lineage, renew};
+use super::offline::{forget_lineage_file, read_records};
 use super::permit::{forget_refusal, label_of, permit_if_absent};
+use super::sync_points::SyncPoints;
 use crate::disk::backend::closed_digest::was_rewritten;
 use crate::disk::backend::identity::StorageIdentity;
 use crate::disk::backend::store::Store;
@@ -34,42 +38,69 @@ pub fn bitmap_for(
     path: &Path,
     known: &StorageIdentity,
 ) -> Result<Bitmap, BitmapError> {
+    let marks = recognize(store, path, known)?;
+    forget_lineage_file(path).map_err(|source| of_path(path, source))?;
+    Ok(marks)
+}
+
+fn recognize(store: &Store, path: &Path, known: &StorageIdentity) -> Result<Bitmap, BitmapError> {
     let failed = |source| of_path(path, source);
     forget_refusal(path);
     let is_rewritten = was_rewritten(store.location(), path).map_err(failed)?;
+    let used_lineage = read_records(path).map_err(failed)?.1.standing.used_lineage;
     let is_displaced = select_bitmap(path, known).map_err(failed)?;
+    let (record, mut history) = read_records(path).map_err(failed)?;
+    history.standing.used_lineage = used_lineage;
+    if is_displaced {
+        // The guest may have written to the disk under another target name.
+        history.sample.clear();
+    }
     let bytes = if is_rewritten {
         store.bytes()
     } else {
         size_of(store, path, known)
     };
-    // Only an image has a modification time that could reveal other changes.
-    let is_device = known.has_unique_identity && known.written_ns == 0;
-    let recorded = match Record::read(path) {
-        Record::Bitmap(header) if is_device && header.has_grown(bytes, known) => header.bytes,
-        _ => bytes,
-    };
-    if !is_rewritten && let Some(marks) = Bitmap::find(path, recorded, known)? {
-        marks.grow_dirty(bytes)?;
-        // A blank device without a stable identity may be the replacement for a failed disk.
-        let is_sure = known.has_unique_identity || !marks.has_content() || !store.is_blank();
-        if is_sure {
-            if is_displaced {
-                // The guest may have written to the disk under another target name.
-                marks.add(None)?;
-            }
-            return Ok(marks);
-        }
-    }
-    let label = label_of(&store.name(), &known.name);
-    let record = Record::read(path);
-    let inherited = match &record {
-        Record::Bitmap(header) if !is_rewritten && header.has_grown(bytes, known) => {
-            Some(header.copy.id)
-        }
-        Record::Restored { id, disk } if *disk == label => Some(*id),
+    let header = match record {
+        Record::Bitmap(header) if !is_rewritten => Some(header),
         _ => None,
     };
+    let header = header.filter(|it| it.matches(bytes, known) || it.has_grown(bytes, known));
+    let is_rolled_back = header.is_some() && lacks_sample(store, &history);
+    // Only an image has a modification time that could reveal other changes.
+    let is_device = known.has_unique_identity && known.written_ns == 0;
+    let recorded = header.filter(|_| is_device).map_or(bytes, |it| it.bytes);
+    if header.is_some()
+        && !is_rolled_back
+        && let Some(marks) = Bitmap::find(path, recorded, known)?
+        // A blank device without a stable identity may be the replacement for a failed disk.
+        && (known.has_unique_identity || !marks.has_content() || !store.is_blank())
+    {
+        marks.set_history(history)?;
+        marks.grow_dirty(bytes)?;
+        if is_displaced {
+            marks.add(None)?;
+        }
+        return Ok(marks);
+    }
+    let label = label_of(&store.name(), &known.name);
+    let inherited = match (&record, header) {
+        (_, Some(header)) if is_rolled_back => {
+            is_identified(store, &header, known).then_some(header.copy.id)
+        }
+        (_, Some(header)) if header.has_grown(bytes, known) => Some(header.copy.id),
+        (Record::Restored { id, disk, .. }, _) if *disk == label => Some(*id),
+        _ => None,
+    };
+    history.sample.clear();
+    if inherited.is_none() {
+        (history.points, history.standing.is_rolled_back) = (SyncPoints::default(), false);
+    } else if is_rolled_back {
+        tracing::warn!(
+            disk = store.name(),
+            "the disk lacks writes that it has flushed, as after a return to a snapshot; it needs a full resync"
+        );
+        (history.points, history.standing.is_rolled_back) = (SyncPoints::at(1), true);
+    }
     if record == Record::Invalidated {
         permit_if_absent(path, &label).map_err(failed)?;
     }
@@ -96,7 +127,20 @@ pub fn bitmap_for(
         );
     }
     let id = inherited.map_or_else(new_lineage, renew);
-    Bitmap::create_with_id(path, bytes, known, contents, id)
+    Bitmap::create_with_id(path, bytes, known, contents, id, history)
+}
+
+/// A disk that cannot be read fails at its first use instead.
+fn lacks_sample(store: &Store, history: &History) -> bool {
+    let compared = store.has_sample(&history.sample).inspect_err(|error| {
+        tracing::warn!(disk = store.name(), %error, "failed to compare the disk with its sample");
+    });
+    compared.is_ok_and(|is_equal| !is_equal)
+}
+
+/// Whether `store` is surely the disk of `header`. After a crash, a device without an identity could be any other one.
+fn is_identified(store: &Store, header: &Header, known: &StorageIdentity) -> bool {
+    known.has_unique_identity || store.location().file().is_none() || header.closed_mtime_ns != 0
 }
 
 /// The size that the guest sees of `store`. See [`capacity`].

@@ -4,11 +4,12 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use super::batch::{Batch, Chunks, Cursor, read_batch};
 use super::bitmap::Bitmap;
 use super::bitmap_file::DiskReplicaState;
+use super::boots::Boots;
 use super::copies::{Identity, ReplicaBitmap, Rest};
 use super::lineage::renew;
 use crate::disk::backend::store::Store;
@@ -263,7 +264,12 @@ fn merge_bitmaps(stores: &[Store], theirs: &[ReplicaBitmap]) -> io::Result<Vec<I
     for ReplicaBitmap { copy, marks } in theirs {
         let store = stores.get(usize::from(copy.disk)).and_then(Store::marks);
         let Some(ours) = store else { continue };
-        let is_in_step = ours.points().are_in_step(copy.points);
+        let mut points = ours.points();
+        if !copy.has_boots {
+            // The peer would assign its later points to none of these boots.
+            points.boots = Boots::default();
+        }
+        let is_in_step = points.are_in_step(&copy.points);
         if ours.copy().id == copy.id && !is_in_step {
             tracing::warn!(
                 bitmap = %ours.path().display(),
@@ -279,7 +285,7 @@ fn merge_bitmaps(stores: &[Store], theirs: &[ReplicaBitmap]) -> io::Result<Vec<I
         }
         let theirs = is_same.then_some(&marks[..]);
         ours.add(theirs).map_err(io::Error::other)?;
-        let points = ours.points().for_resync(copy.points, SystemTime::now());
+        let points = points.for_resync(&copy.points);
         ours.begin_points(points).map_err(io::Error::other)?;
         ours.send();
         copies.push(Identity {

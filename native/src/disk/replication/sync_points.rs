@@ -15,66 +15,74 @@
 //! A replica whose own point is older than the peer's common point has gone back in time. No crash has that effect, because a
 //! host announces only what it has flushed. No write of the guest waits for a point.
 //!
-//! A point is the primary's time in milliseconds, or more if that clock is behind. Points of different pairs of hosts are
-//! therefore comparable, and a new bitmap is not mistaken for an old one. The detection itself needs no correct clock.
+//! Points are a counter, which each resync passes on to its target. Release 0.8.0 has raised it to the time in milliseconds.
+//! The [boots](super::boots) tell apart two histories that have reached the same number.
 
 use std::ops::Range;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use fixedbitset::FixedBitSet;
 
-/// What a bitmap file records. Both are 0 if a release up to 0.7.0 has created the file or has shared its last resync.
+use super::boots::{Boot, Boots};
+
+/// What a bitmap file records. Both points are 0 in a new file, and in a file of a release up to 0.7.0.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SyncPoints {
     /// The last point that this replica has reached.
     pub own: u64,
     /// The last point that its peer is known to have recorded too. The bitmap covers the differences since then.
     pub common: u64,
+    /// The cold boots during which the points were recorded.
+    pub boots: Boots,
 }
 
 impl SyncPoints {
-    /// The points of a bitmap that is created at `now`.
-    pub fn new(now: SystemTime) -> Self {
-        let own = next_after(0, now);
-        Self { own, common: 0 }
+    /// The points of a replica that has reached `own`, and knows no peer and no boot.
+    pub fn at(own: u64) -> Self {
+        Self {
+            own,
+            ..Self::default()
+        }
     }
 
-    /// The points of a secondary that has received `point`.
-    pub fn shared(point: u64) -> Self {
+    /// The points of a secondary that has received `point` of this history.
+    #[must_use]
+    pub fn shared(&self, point: u64) -> Self {
         Self {
             own: point,
             common: point,
+            ..*self
         }
+    }
+
+    /// The points after the cold boot `id`.
+    #[must_use]
+    pub fn booted(mut self, id: u64) -> Self {
+        let after = self.own;
+        self.boots.push(Boot { id, after });
+        self
     }
 
     /// Whether both bitmaps together cover all differences between two replicas that have the same ID.
-    pub fn are_in_step(self, other: Self) -> bool {
-        self.own >= other.common && other.own >= self.common
+    pub fn are_in_step(&self, other: &Self) -> bool {
+        !self.lacks(other) && !other.lacks(self)
     }
 
-    /// Whether this replica provably lacks writes that `other` has.
-    pub fn is_behind(self, other: Self) -> bool {
-        self.own != 0 && self.own < other.common
+    /// Whether this replica lacks writes that `other` has shared with a peer. Two replicas can each lack the other's.
+    pub fn lacks(&self, other: &Self) -> bool {
+        let end = self.boots.end_of(other.boots.id_at(other.common));
+        end.unwrap_or(self.own) < other.common
     }
 
     /// The primary's points for a resync to a replica with `theirs`. A new point reveals a later rollback to before this
-    /// resync. A primary that is behind gets none, so that the secondary also refuses the next attempt.
+    /// resync. A primary that lacks writes gets none, so that the secondary also refuses the next attempt.
     #[must_use]
-    pub fn for_resync(self, theirs: Self, now: SystemTime) -> Self {
-        if self.is_behind(theirs) {
-            return self;
+    pub fn for_resync(&self, theirs: &Self) -> Self {
+        if self.lacks(theirs) {
+            return *self;
         }
-        let own = next_after(self.own.max(theirs.own), now);
-        Self { own, ..self }
+        let own = self.own.max(theirs.own).saturating_add(1);
+        Self { own, ..*self }
     }
-}
-
-fn next_after(point: u64, now: SystemTime) -> u64 {
-    let now_ms = now
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default()
-        .as_millis();
-    u64::try_from(now_ms).map_or(u64::MAX, |now_ms| now_ms.max(point.saturating_add(1)))
 }
 
 /// One host's part of the exchange for one disk.
@@ -83,7 +91,7 @@ pub struct PointExchange {
     recorded: SyncPoints,
     /// The points that are being recorded.
     recording: Option<SyncPoints>,
-    /// Whether the last resync was with a peer that records points. Otherwise a cleared bit is forgotten at once.
+    /// Whether a resync has begun since the engine started. Otherwise a cleared bit is forgotten at once.
     is_paired: bool,
     /// The bits that were cleared since the last point, and those of the interval before it.
     cleared: [Option<FixedBitSet>; 2],
@@ -105,9 +113,14 @@ impl PointExchange {
     /// The state at the start of a resync that has recorded `points`. The source's dirty bits must include [`Self::retained`].
     pub fn at_resync(points: SyncPoints) -> Self {
         Self {
-            is_paired: points.own != 0,
+            is_paired: true,
             ..Self::new(points)
         }
+    }
+
+    /// Notes that a cold boot has recorded `points`. The retained bits stay.
+    pub fn note_boot(&mut self, points: SyncPoints) {
+        (self.recorded, self.recording) = (points, None);
     }
 
     /// The points on stable storage.
@@ -154,7 +167,7 @@ impl PointExchange {
     }
 
     /// Primary: begins the next point if bits are retained, or repeats an unanswered one. Returns whether it did either.
-    pub fn advance(&mut self, now: SystemTime) -> bool {
+    pub fn advance(&mut self) -> bool {
         if self.recording.is_some() || self.retained().next().is_none() {
             return false;
         }
@@ -162,8 +175,12 @@ impl PointExchange {
             self.is_unsent = true;
         } else {
             let common = self.recorded.own;
-            let own = next_after(common, now);
-            self.recording = Some(SyncPoints { own, common });
+            let own = common.saturating_add(1);
+            self.recording = Some(SyncPoints {
+                own,
+                common,
+                ..self.recorded
+            });
         }
         true
     }
@@ -178,7 +195,7 @@ impl PointExchange {
         if self.recording.is_some() || !self.is_paired {
             return false;
         }
-        let points = SyncPoints::shared(point);
+        let points = self.recorded.shared(point);
         self.is_unsent = points == self.recorded;
         self.recording = (points != self.recorded).then_some(points);
         self.recording.is_some()
@@ -204,15 +221,15 @@ impl PointExchange {
 mod tests {
     use super::*;
 
-    /// A primary and a secondary after a resync, whose clocks stand still.
+    /// A primary and a secondary after a resync.
     fn pair() -> (PointExchange, PointExchange) {
-        let points = SyncPoints::default().for_resync(SyncPoints::default(), UNIX_EPOCH);
-        let secondary = PointExchange::at_resync(SyncPoints::shared(points.own));
+        let points = SyncPoints::default().for_resync(&SyncPoints::default());
+        let secondary = PointExchange::at_resync(points.shared(points.own));
         (PointExchange::at_resync(points), secondary)
     }
 
     fn exchange(primary: &mut PointExchange, secondary: &mut PointExchange) {
-        assert!(primary.advance(UNIX_EPOCH));
+        assert!(primary.advance());
         primary.end_recording(true);
         secondary.accept(primary.take_unsent().expect("a point"));
         secondary.end_recording(true);
@@ -225,26 +242,26 @@ mod tests {
         let snapshots = [primary.recorded(), secondary.recorded()];
         primary.retain_range(3..4, 8);
         exchange(&mut primary, &mut secondary);
-        assert!(snapshots[0].is_behind(secondary.recorded()));
-        assert!(snapshots[1].are_in_step(primary.recorded()) && primary.retained().count() == 1);
+        assert!(snapshots[0].lacks(&secondary.recorded()));
+        assert!(snapshots[1].are_in_step(&primary.recorded()) && primary.retained().count() == 1);
         exchange(&mut primary, &mut secondary);
-        assert!(snapshots[1].is_behind(primary.recorded()) && primary.retained().count() == 0);
-        assert!(primary.recorded().are_in_step(secondary.recorded()));
-        assert!(!primary.advance(UNIX_EPOCH), "an idle disk needs no point");
+        assert!(snapshots[1].lacks(&primary.recorded()) && primary.retained().count() == 0);
+        assert!(primary.recorded().are_in_step(&secondary.recorded()));
+        assert!(!primary.advance(), "an idle disk needs no point");
     }
 
     #[test]
     fn a_lost_point_or_answer_is_repeated() {
         let (mut primary, mut secondary) = pair();
         primary.retain_range(3..4, 8);
-        primary.advance(UNIX_EPOCH);
+        primary.advance();
         primary.end_recording(true);
         let point = primary.take_unsent().expect("a point");
         assert!(secondary.accept(point));
         secondary.end_recording(false);
         assert_eq!(secondary.take_unsent(), None);
         for must_record in [true, false] {
-            assert!(primary.advance(UNIX_EPOCH) && primary.recording().is_none());
+            assert!(primary.advance() && primary.recording().is_none());
             assert_eq!(primary.take_unsent(), Some(point));
             assert_eq!(secondary.accept(point), must_record);
             secondary.end_recording(true);
@@ -252,17 +269,58 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_primary_that_is_behind_stays_behind() {
-        let (old, new) = (SyncPoints::shared(5), SyncPoints::shared(9));
-        assert!(old.for_resync(new, SystemTime::now()).is_behind(new));
-        assert_eq!(new.for_resync(old, UNIX_EPOCH).own, 10);
+    /// Resyncs `target` from `source`, and exchanges `count` points.
+    fn replicate(source: &mut SyncPoints, target: &mut SyncPoints, count: u64) {
+        let begun = source.for_resync(target);
+        *target = begun.shared(begun.own + count);
+        *source = *target;
     }
 
     #[test]
-    fn a_bitmap_without_points_is_out_of_step_but_not_behind() {
-        let (none, some) = (SyncPoints::default(), SyncPoints::shared(5));
-        assert!(none.are_in_step(none) && none.are_in_step(SyncPoints::new(SystemTime::now())));
-        assert!(!none.are_in_step(some) && !none.is_behind(some));
+    fn a_primary_that_lacks_writes_keeps_lacking_them() {
+        let [old, new] = [5, 9].map(|point| SyncPoints::default().shared(point));
+        assert!(old.for_resync(&new).lacks(&new));
+        assert_eq!(new.for_resync(&old).own, 10);
+    }
+
+    #[test]
+    fn a_bitmap_without_points_lacks_all_shared_writes() {
+        let none = SyncPoints::default();
+        assert!(none.are_in_step(&none) && none.are_in_step(&SyncPoints::at(5)));
+        assert!(none.lacks(&none.shared(5)));
+    }
+
+    #[test]
+    fn a_boot_from_a_snapshot_does_not_overtake_the_newer_replica() {
+        // The first snapshot is from before the first boot.
+        let mut first = SyncPoints::default();
+        let [mut second, mut third] = [first; 2];
+        let mut snapshots = vec![first];
+        for id in [1, 2] {
+            first = first.booted(id);
+            replicate(&mut first, &mut second, 3);
+            snapshots.push(first);
+            replicate(&mut first, &mut second, 3);
+        }
+        for snapshot in snapshots {
+            let mut restored = snapshot.booted(7);
+            replicate(&mut restored, &mut third, 1000);
+            assert!(restored.own > second.common && restored.lacks(&second));
+            assert!(second.lacks(&restored));
+            third = SyncPoints::default();
+        }
+    }
+
+    #[test]
+    fn a_spare_is_older_than_the_pair_after_any_number_of_boots() {
+        let mut first = SyncPoints::default().booted(1);
+        let [mut second, mut spare] = [SyncPoints::default(); 2];
+        replicate(&mut first, &mut spare, 3);
+        for id in 2..40 {
+            first = first.booted(id);
+            replicate(&mut first, &mut second, id % 3);
+            assert!(spare.lacks(&first) && !first.lacks(&spare), "boot {id}");
+            assert!(first.booted(0).are_in_step(&second), "boot {id}");
+        }
     }
 }

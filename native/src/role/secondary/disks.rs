@@ -15,6 +15,7 @@ use crate::link::LinkError;
 use crate::role::replica::{Replica, ReplicaState};
 use crate::support::fault::{Fault, is_injected};
 use crate::support::report;
+use crate::wire::limits::PROTOCOL_BOOTS;
 use crate::wire::{ControlKind, FrameKind, disk_writes};
 
 /// What the local disks have received and stored.
@@ -48,7 +49,15 @@ impl DiskState {
         forget_changes(disks);
         self.copied = Writes::new(disks.sizes().len());
         (self.stored_epoch, self.queued_epoch) = (None, None);
-        let marks = disks.marks();
+        let mut marks = disks.marks();
+        if peer
+            .link()
+            .is_some_and(|link| link.protocol < PROTOCOL_BOOTS)
+        {
+            for marked in &mut marks {
+                marked.copy.drop_boots();
+            }
+        }
         peer.send(|encoder| {
             for marked in &marks {
                 encoder.disk_marks(generation, marked);

@@ -5,7 +5,7 @@ use super::role_reversal::ReplicaHolder;
 use super::{Engine, Fatal, Next, Ports, PrimaryBuffers, Secondary, Tracking};
 use crate::control::messages::PromotionTimes;
 use crate::control::{ErrorCode, PromoteMode, ReplyHandle};
-use crate::disk::Storage;
+use crate::disk::{DiskReplicas, Storage};
 use crate::guest::{Devices, Drives, GuestError, Memory, Network, RunControl, Vm};
 use crate::release::{Promoted, Solo};
 use crate::role::Primary;
@@ -313,5 +313,7 @@ fn start_configured<P: Ports>(engine: &mut Engine<P>, waiting: P::Vm) -> Result<
         engine.spec.machine = machine;
     }
     engine.handle_memory();
-    engine.ports.start_cold(&engine.spec, waiting)
+    let guest = engine.ports.start_cold(&engine.spec, waiting)?;
+    guest.disks().record_boot()?;
+    Ok(guest)
 }

@@ -5,14 +5,14 @@ use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use uuid::Uuid;
 
 use super::disks::{BLOCK_BYTES, BLOCKS, DISK_BYTES, DISKS, SimulatedDisks, put};
 use crate::disk::{
     DiskRead, DiskReplicas, Extents, Identity, PointExchange, ReadDone, ReadFailures,
-    ReplicaBitmap, Rest, Storage, Stored, SyncPoints, WritebackError, Writes,
+    ReplicaBitmap, Rest, Storage, StoreError, Stored, WritebackError, Writes,
 };
 use crate::simulation::invariant::Invariant;
 use crate::support::fault::{Fault, is_injected};
@@ -151,7 +151,7 @@ impl SimulatedDisks {
                 (copy.name, copy.at_crash) = (source.id.as_u128(), Vec::new());
                 (copy.is_consistent, copy.marks) = (false, [false; BLOCKS]);
                 let point = source.points.own;
-                copy.exchange = PointExchange::at_resync(SyncPoints::shared(point));
+                copy.exchange = PointExchange::at_resync(source.points.shared(point));
             }
             Item::Parts(parts) => {
                 self.write_parts(parts);
@@ -216,7 +216,7 @@ impl SimulatedDisks {
         let copy = &mut *self.copy();
         let ours = copy.exchange.recorded();
         let is_in_step =
-            ours.are_in_step(theirs.copy.points) || is_injected(Fault::IgnoreSyncPoints);
+            ours.are_in_step(&theirs.copy.points) || is_injected(Fault::IgnoreSyncPoints);
         copy.marks = copy.marked();
         if copy.name == 0 || copy.name != theirs.copy.id.as_u128() || !is_in_step {
             copy.name = self.world.with_rng(|rng| rng.u128(1..));
@@ -229,8 +229,7 @@ impl SimulatedDisks {
         if let Some(sending) = &mut self.copying.borrow_mut().sending {
             (sending.begun, sending.unsent_bytes) = (true, copy.marks);
         }
-        let now = UNIX_EPOCH + self.world.elapsed();
-        let points = ours.for_resync(theirs.copy.points, now);
+        let points = ours.for_resync(&theirs.copy.points);
         copy.exchange = PointExchange::at_resync(points);
         Some(Identity {
             id: Uuid::from_u128(copy.name),
@@ -281,6 +280,7 @@ impl DiskReplicas for SimulatedDisks {
                 disk: 1,
                 id: Uuid::from_u128(copy.name),
                 points: copy.exchange.recorded(),
+                has_boots: true,
             },
             marks: copy.marked().map(u8::from).to_vec(),
         }]
@@ -378,7 +378,14 @@ impl DiskReplicas for SimulatedDisks {
     }
 
     fn advance_points(&self) -> bool {
-        (self.copy().exchange).advance(UNIX_EPOCH + self.world.elapsed())
+        self.copy().exchange.advance()
+    }
+
+    fn record_boot(&self) -> Result<(), StoreError> {
+        let id = self.world.with_rng(|rng| rng.u64(..));
+        let exchange = &mut self.copy().exchange;
+        exchange.note_boot(exchange.recorded().booted(id));
+        Ok(())
     }
 
     /// Also lets a recording end, and takes the snapshots.

@@ -1,11 +1,16 @@
-//! Records the [sync points](crate::disk::replication::sync_points) of a bitmap.
+//! Records the history of a bitmap: its [sync points](crate::disk::replication::sync_points), its boots and its standing.
 
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::sync::PoisonError;
 
-use super::{Bitmap, BitmapError, chunks, of_path};
-use crate::disk::replication::bitmap_file::{encode_points, points_offset};
+use uuid::Uuid;
+
+use super::{Bitmap, BitmapError, of_path};
+use crate::disk::replication::bitmap_file::history_offset;
+use crate::disk::replication::history_file::{History, Standing, encode_history};
+use crate::disk::replication::lineage::lineage_of;
+use crate::disk::replication::sample::Sampler;
 use crate::disk::replication::sync_points::{PointExchange, SyncPoints};
 
 impl Bitmap {
@@ -25,14 +30,68 @@ impl Bitmap {
     /// A [`BitmapError`].
     pub fn begin_points(&self, points: SyncPoints) -> Result<(), BitmapError> {
         let _header = self.header.lock().unwrap_or_else(PoisonError::into_inner);
-        if points != self.points() {
-            let written = self.write_points(points);
-            written.map_err(|source| of_path(&self.path, source))?;
-        }
+        self.record_use(&points)?;
         let state = &mut *self.lock();
         state.exchange = PointExchange::at_resync(points);
         state.wanted = state.marked();
         Ok(())
+    }
+
+    /// Durably records a cold boot. Call this before the guest runs.
+    ///
+    /// # Errors
+    /// A [`BitmapError`].
+    pub fn record_boot(&self) -> Result<(), BitmapError> {
+        let _header = self.header.lock().unwrap_or_else(PoisonError::into_inner);
+        let (high, low) = Uuid::new_v4().as_u64_pair();
+        let points = self.points().booted(high ^ low);
+        self.record_use(&points)?;
+        self.lock().exchange.note_boot(points);
+        Ok(())
+    }
+
+    /// Records `points`, and that this disk holds the guest's data from now on.
+    fn record_use(&self, points: &SyncPoints) -> Result<(), BitmapError> {
+        let standing = Standing {
+            used_lineage: Some(lineage_of(self.copy().id)),
+            is_rolled_back: false,
+        };
+        if (*points, standing) != (self.points(), self.standing()) {
+            let written = self.write_history(&encode_history(points, standing));
+            written.map_err(|source| of_path(&self.path, source))?;
+            self.lock().standing = standing;
+        }
+        Ok(())
+    }
+
+    fn standing(&self) -> Standing {
+        self.lock().standing
+    }
+
+    /// Replaces the history of a bitmap that was just loaded. A file of an earlier release thereby gets both sectors.
+    pub(in super::super) fn set_history(&self, history: History) -> Result<(), BitmapError> {
+        let (bytes, offset) = (history.encode(), history_offset(self.bytes()));
+        let mut stored = vec![0; bytes.len()];
+        if self.file().read_exact_at(&mut stored, offset).is_err() || stored != bytes {
+            let written = self.write_history(&bytes);
+            written.map_err(|source| of_path(&self.path, source))?;
+        }
+        let state = &mut *self.lock();
+        (state.standing, state.sampler) = (history.standing, Sampler::new(history.sample));
+        state.exchange = PointExchange::new(history.points);
+        Ok(())
+    }
+
+    /// The history for the file of a disk with `bytes`.
+    pub(super) fn history_within(&self, bytes: u64) -> History {
+        let state = &mut *self.lock();
+        let mut sample = state.sampler.begin_record(0);
+        sample.retain(|entry| entry.range().end <= bytes);
+        History {
+            points: state.exchange.recorded(),
+            standing: state.standing,
+            sample,
+        }
     }
 
     /// Records the points that the exchange is waiting for, if any. Blocks until they are flushed.
@@ -44,16 +103,16 @@ impl Bitmap {
         let Some(points) = self.lock().exchange.recording() else {
             return Ok(());
         };
-        let written = self.write_points(points);
+        let written = self.write_history(&encode_history(&points, self.standing()));
         let state = &mut *self.lock();
         state.exchange.end_recording(written.is_ok());
         state.wanted = state.marked();
         written.map_err(|source| of_path(&self.path, source))
     }
 
-    fn write_points(&self, points: SyncPoints) -> io::Result<()> {
-        let (file, offset) = (self.file(), points_offset(chunks(self.bytes())));
-        file.write_all_at(&encode_points(points), offset)?;
+    fn write_history(&self, bytes: &[u8]) -> io::Result<()> {
+        let file = self.file();
+        file.write_all_at(bytes, history_offset(self.bytes()))?;
         file.sync_data()
     }
 }

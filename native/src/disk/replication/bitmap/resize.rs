@@ -43,7 +43,7 @@ impl Bitmap {
         let durable = self.lock().durable.clone();
         let durable = grid.bits(&durable);
         let next = Header { bytes, ..*header };
-        let contents = encode_file(next, &durable, self.points());
+        let contents = encode_file(next, &durable, &self.history_within(bytes));
         let file = durable_file::rename_into_place(&self.path, &contents);
         let file = file.map_err(|source| of_path(&self.path, source))?;
         if let Err(error) = durable_file::sync_folder_of(&self.path) {

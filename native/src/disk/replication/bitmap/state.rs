@@ -6,6 +6,8 @@ use fixedbitset::FixedBitSet;
 
 use crate::disk::replication::bitmap_file::{DiskReplicaState, PAGE_BYTES, page_of, put_page};
 use crate::disk::replication::dirty_set::DirtySet;
+use crate::disk::replication::history_file::Standing;
+use crate::disk::replication::sample::Sampler;
 use crate::disk::replication::sync_points::PointExchange;
 
 /// Number of adjacent chunks marked together in the file, because each update costs a flush.
@@ -18,6 +20,10 @@ pub(super) struct State {
     pub(super) copy: DiskReplicaState,
     pub(super) marks: DirtySet,
     pub(super) exchange: PointExchange,
+    pub(super) standing: Standing,
+    pub(super) sampler: Sampler,
+    /// Whether a thread records the sample.
+    pub(super) is_sampling: bool,
     /// The target contents of the file: a superset of [`State::marked`].
     pub(super) wanted: FixedBitSet,
     /// The bits known to be on stable storage.

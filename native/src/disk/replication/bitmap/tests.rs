@@ -326,24 +326,18 @@ fn invalidated_bitmap_declares_its_disk_inconsistent() {
 }
 
 #[test]
-fn sync_points_have_the_layout_that_the_agent_reads() {
+fn sync_points_keep_the_layout_of_release_0_8_0() {
     let folder = tempfile::tempdir().expect("create a directory");
     let (path, bitmap) = empty(&folder);
-    let points = SyncPoints {
-        own: 265,
-        common: 8,
-    };
+    let mut points = crate::disk::SyncPoints::default().shared(8);
+    for id in 0..20 {
+        points.own += 1;
+        points = points.booted(id);
+    }
     bitmap.begin_points(points).expect("write");
-    let mut file = fs::read(&path).expect("read");
     assert_eq!(
-        file[4 * PAGE_BYTES..][..24],
-        *b"KEMARIsp\x09\x01\0\0\0\0\0\0\x08\0\0\0\0\0\0\0"
+        fs::read(&path).expect("read")[4 * PAGE_BYTES..][..24],
+        *b"KEMARIsp\x1c\0\0\0\0\0\0\0\x08\0\0\0\0\0\0\0"
     );
-    assert_eq!(
-        (file.len(), found(&path).points()),
-        (4 * PAGE_BYTES + 32, points)
-    );
-    file[4 * PAGE_BYTES + 8] ^= 1;
-    fs::write(&path, file).expect("write");
-    assert_eq!(found(&path).points(), SyncPoints::default());
+    assert_eq!(found(&path).points(), points);
 }

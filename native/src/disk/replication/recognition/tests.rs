@@ -1,3 +1,5 @@
+mod history;
+
 use std::fs::File;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -64,6 +66,7 @@ fn is_admitted(store: &Store, marks: &Bitmap, id: Uuid) -> bool {
         disk: 0,
         id,
         points: crate::disk::SyncPoints::default(),
+        has_boots: true,
     };
     match admit([(store, marks, &source)].into_iter()) {
         Err(WritebackError::Foreign { .. }) => false,

@@ -137,7 +137,7 @@ impl<P: Ports> Peer<P> {
         self.changes_sent = 0;
         self.addresses_sent = None;
         engine.publish_rdma(&accepted.link);
-        self.link = Some(accepted.link);
+        self.link = Some(accepted.link.with_protocol(welcome.protocol));
         self.ack_timeout = AckTimeout::default();
         self.avoidance.end(Some(&welcome.node));
         if std::mem::replace(&mut self.measured, welcome.node.clone()) != welcome.node

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::disk::SyncPoints;
-use crate::disk::replication::bitmap_file::points_offset;
+use crate::disk::replication::bitmap_file::history_offset;
 
 /// The contents of a host's image and bitmap.
 type Snapshot = [(PathBuf, Vec<u8>); 2];
@@ -48,6 +48,7 @@ fn pair() -> (Host, Host) {
 }
 
 fn boot(host: &Host) {
+    host.disks.record_boot().expect("record the boot");
     host.disks.open(OtherHolders::Live).expect("open");
     host.disks.enable_write_through(&Solo::cold_start(2));
 }
@@ -96,11 +97,7 @@ fn primary_from_a_snapshot_overwrites_the_newer_replica_only_with_a_permit() {
     let (one, newer) = (roll_back(one, &before), other.contents());
     boot(&one);
     for _ in 0..2 {
-        one.disks.send(other.disks.marks());
-        other.disks.receive(until(|| one.disks.begun()));
-        let refusal = until(|| other.disks.stored().err());
-        assert!(matches!(refusal, WritebackError::Newer { .. }), "{refusal}");
-        one.disks.end_sending();
+        assert_refused(&one, &other);
     }
     assert!(other.disks.are_consistent() && other.contents() == newer);
     let permit = other.path().with_extension("overwrite");
@@ -130,7 +127,7 @@ fn bitmaps_of_earlier_releases_cost_no_full_resync() {
     let id = one.marks[0].copy().id;
     let [one, other] = [one, other].map(|host| {
         let mut released = snapshot(&host);
-        let length = points_offset(host.marks[0].marked().len());
+        let length = history_offset(BYTES);
         (released[1].1).truncate(usize::try_from(length).expect("fits"));
         roll_back(host, &released)
     });
@@ -172,4 +169,53 @@ fn primary_from_the_middle_of_a_resync_gets_rid_of_what_it_sent_later() {
     boot(&one);
     resync(&one, &other, 1);
     assert_equal(&one, &other);
+}
+
+fn assert_refused(source: &Host, target: &Host) {
+    source.disks.send(target.disks.marks());
+    target.disks.receive(until(|| source.disks.begun()));
+    let refusal = until(|| target.disks.stored().err());
+    assert!(matches!(refusal, WritebackError::Newer { .. }), "{refusal}");
+    source.disks.end_sending();
+}
+
+#[test]
+fn primary_from_a_snapshot_does_not_overtake_the_newer_replica_through_a_third_host() {
+    for has_points in [true, false] {
+        let (one, other) = pair();
+        let mut before = snapshot(&one);
+        if !has_points {
+            (before[1].1).truncate(usize::try_from(history_offset(BYTES)).expect("fits"));
+        }
+        write_at(&one, BYTES / 2);
+        commit(&one, &other, 2);
+        exchange_points(&one, &other, 1);
+        let (one, third) = (roll_back(one, &before), Host::new());
+        boot(&one);
+        assert_refused(&one, &other);
+        resync(&one, &third, 1);
+        for epoch in 2..5 {
+            write_at(&one, BYTES / 4);
+            commit(&one, &third, epoch);
+            exchange_points(&one, &third, 2);
+        }
+        assert!(one.marks[0].points().own > other.marks[0].points().own);
+        assert_refused(&one, &other);
+    }
+}
+
+#[test]
+fn a_replica_that_records_no_boots_is_not_taken_for_a_newer_one() {
+    let (one, other) = pair();
+    let (one, id) = (one.restart(), other.marks[0].copy().id);
+    boot(&one);
+    let mut marks = other.disks.marks();
+    marks[0].copy.drop_boots();
+    one.disks.send(marks);
+    let [begun] = until(|| one.disks.begun())[..] else {
+        panic!("the guest has one disk");
+    };
+    assert!(begun.id == id && !begun.has_boots);
+    let later = SyncPoints::default().shared(begun.points.own);
+    assert!(one.marks[0].points().are_in_step(&later));
 }
