@@ -1,8 +1,7 @@
 // Reads the configuration of a VM for a command that Pacemaker does not run.
-import { join } from 'node:path';
 import { resourceOfArgument } from '../actions/context.js';
 import { AgentError, quote } from '../common/error.js';
-import { libraryDir, pathsOf, type Environment, type ResourcePaths } from '../common/paths.js';
+import { enginePath, pathsOf, type Environment, type ResourcePaths } from '../common/paths.js';
 import { locateStores } from '../config/device-store.js';
 import { readVm } from '../config/read-config.js';
 import { replicatedDisks } from '../config/replicated-disks.js';
@@ -36,7 +35,7 @@ export interface ConfiguredVm {
 
 /** The path of the engine's executable. */
 export function engineOf({ env }: ConfiguredVm): string {
-  return join(libraryDir(env), 'kemari-engine');
+  return enginePath(env);
 }
 
 /** @throws AgentError not-permitted */

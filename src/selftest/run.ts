@@ -3,7 +3,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { execa } from 'execa';
 import { AgentError, messageOf } from '../common/error.js';
-import { libraryDir, pathsOf, type Environment } from '../common/paths.js';
+import { enginePath, libraryDir, pathsOf, type Environment } from '../common/paths.js';
 import { storesOf, withStores } from '../config/device-store.js';
 import { translate } from '../config/engine-spec.js';
 import { makeSyncKey } from '../config/sync-key.js';
@@ -63,7 +63,7 @@ export async function runSelftest(job: Job, env: Environment, signal: AbortSigna
   try {
     const specs = await prepare(job, folder, libraryDir(env));
     const inject = job.fault === undefined ? [] : ['--inject', job.fault];
-    const result = await execa(join(libraryDir(env), 'kemari-engine'), ['selftest', ...inject, ...specs], {
+    const result = await execa(enginePath(env), ['selftest', ...inject, ...specs], {
       reject: false,
       stdin: 'ignore',
       cancelSignal: signal,

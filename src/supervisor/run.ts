@@ -1,10 +1,10 @@
-import { basename, join } from 'node:path';
+import { basename } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pino } from 'pino';
 import { messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { openLog } from '../common/open-log.js';
-import { libraryDir, pathsOf, type Environment } from '../common/paths.js';
+import { enginePath, pathsOf, type Environment } from '../common/paths.js';
 import { ClusterReader } from './cluster/cluster-reader.js';
 import { Store } from './model/store.js';
 import { OwnAttributes } from './cluster/own-attributes.js';
@@ -44,7 +44,7 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
   const supervisor = new Supervisor({
     launch,
     paths,
-    engine_executable: join(libraryDir(env), 'kemari-engine'),
+    engine_executable: enginePath(env),
     stateStore: new StateStore(paths, launch, new DurableStore(paths), log),
     store,
     cluster,

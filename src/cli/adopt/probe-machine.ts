@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { libraryDir, pathsOf, type Environment } from '../../common/paths.js';
+import { enginePath, libraryDir, pathsOf, type Environment } from '../../common/paths.js';
 import { translate } from '../../config/engine-spec.js';
 import { secretFilesOf } from '../../domain/disk-source.js';
 import type { Disk, Vm } from '../../domain/vm.js';
@@ -20,8 +20,6 @@ const UNUSED_ENDS = {
   listen: { address: '127.0.0.1', port: 1 },
   peers: [{ node: 'unused-peer', address: '127.0.0.1', port: 2 }],
 };
-
-const engineOf = (env: Environment) => join(libraryDir(env), 'kemari-engine');
 
 /** Adopt probes again after it has created and copied the missing files. */
 async function hasFiles(disk: Disk): Promise<boolean> {
@@ -77,7 +75,7 @@ export async function probeMachine(
         supervisor: null,
       }),
     );
-    return await probeSpec(engineOf(env), paths.spec);
+    return await probeSpec(enginePath(env), paths.spec);
   } finally {
     await rm(folder, { recursive: true, force: true });
   }
@@ -92,7 +90,7 @@ export async function describeMismatches(
   const reasons: string[] = [];
   for (const { node, host } of others) {
     if (own.host.probe === null || host.probe === null) continue;
-    const difference = await compareProbes(engineOf(env), own.host.probe, host.probe);
+    const difference = await compareProbes(enginePath(env), own.host.probe, host.probe);
     if (difference === undefined) continue;
     const remedy = difference.accelerators_differ
       ? 'enable KVM on both nodes'

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { AgentError } from '../../common/error.js';
-import { libraryDir, type Environment } from '../../common/paths.js';
+import { enginePath, type Environment } from '../../common/paths.js';
 import { writeAll } from '../../common/write-all.js';
 import { localPrimary, requireLocalGuest } from './local-guest.js';
 
@@ -21,7 +21,7 @@ export async function attachConsole(name: string, env: Environment): Promise<num
       `${resource} has no console here: check kemari status, and try again`,
     );
   writeAll(2, `Connected to the console of ${resource}. Press Enter for a prompt, and Ctrl-] to leave.\n`);
-  const session = await execa(join(libraryDir(env), 'kemari-engine'), ['console', '--socket', socket], {
+  const session = await execa(enginePath(env), ['console', '--socket', socket], {
     stdio: 'inherit',
     reject: false,
   });
