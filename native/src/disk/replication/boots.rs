@@ -1,10 +1,18 @@
-//! The recent cold boots in the history of a disk replica. Performs no I/O.
+//! The recent cold boots in the history of a disk replica.
 //!
 //! A host that boots the guest from a snapshot counts its [sync points](super::sync_points) a second time. Each cold boot
 //! therefore gets a random ID, which tells the two histories apart. A hot promotion needs none, because its replica is current.
 
+use uuid::Uuid;
+
 /// The number of boots that a replica remembers. Points from before the oldest one are compared by their number alone.
 pub const BOOTS_MAX: usize = 16;
+
+/// Draws the ID of a boot.
+pub fn new_boot_id() -> u64 {
+    let (high, low) = Uuid::new_v4().as_u64_pair();
+    high ^ low
+}
 
 /// One cold boot.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

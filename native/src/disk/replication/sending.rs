@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use super::batch::{Batch, Chunks, Cursor, read_batch};
 use super::bitmap::Bitmap;
 use super::bitmap_file::DiskReplicaState;
-use super::boots::Boots;
+use super::boots::{Boots, new_boot_id};
 use super::copies::{Identity, ReplicaBitmap, Rest};
 use super::lineage::renew;
 use crate::disk::backend::store::Store;
@@ -285,6 +285,10 @@ fn merge_bitmaps(stores: &[Store], theirs: &[ReplicaBitmap]) -> io::Result<Vec<I
         }
         let theirs = is_same.then_some(&marks[..]);
         ours.add(theirs).map_err(io::Error::other)?;
+        if copy.has_boots && points.boots.as_slice().is_empty() && !points.lacks(&copy.points) {
+            // The guest has run since release 0.8.0. An empty list would accept every unknown boot as its own past.
+            points = points.booted(new_boot_id());
+        }
         let points = points.for_resync(&copy.points);
         ours.begin_points(points).map_err(io::Error::other)?;
         ours.send();

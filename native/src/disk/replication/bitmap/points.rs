@@ -4,10 +4,9 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::sync::PoisonError;
 
-use uuid::Uuid;
-
 use super::{Bitmap, BitmapError, of_path};
 use crate::disk::replication::bitmap_file::history_offset;
+use crate::disk::replication::boots::new_boot_id;
 use crate::disk::replication::history_file::{History, Standing, encode_history};
 use crate::disk::replication::lineage::lineage_of;
 use crate::disk::replication::sample::Sampler;
@@ -43,8 +42,7 @@ impl Bitmap {
     /// A [`BitmapError`].
     pub fn record_boot(&self) -> Result<(), BitmapError> {
         let _header = self.header.lock().unwrap_or_else(PoisonError::into_inner);
-        let (high, low) = Uuid::new_v4().as_u64_pair();
-        let points = self.points().booted(high ^ low);
+        let points = self.points().booted(new_boot_id());
         self.record_use(&points)?;
         self.lock().exchange.note_boot(points);
         Ok(())
@@ -69,13 +67,10 @@ impl Bitmap {
     }
 
     /// Replaces the history of a bitmap that was just loaded. A file of an earlier release thereby gets both sectors.
+    /// The flush also covers a record that a killed engine has left in the page cache.
     pub(in super::super) fn set_history(&self, history: History) -> Result<(), BitmapError> {
-        let (bytes, offset) = (history.encode(), history_offset(self.bytes()));
-        let mut stored = vec![0; bytes.len()];
-        if self.file().read_exact_at(&mut stored, offset).is_err() || stored != bytes {
-            let written = self.write_history(&bytes);
-            written.map_err(|source| of_path(&self.path, source))?;
-        }
+        let written = self.write_history(&history.encode());
+        written.map_err(|source| of_path(&self.path, source))?;
         let state = &mut *self.lock();
         (state.standing, state.sampler) = (history.standing, Sampler::new(history.sample));
         state.exchange = PointExchange::new(history.points);

@@ -201,6 +201,7 @@ fn primary_from_a_snapshot_does_not_overtake_the_newer_replica_through_a_third_h
         }
         assert!(one.marks[0].points().own > other.marks[0].points().own);
         assert_refused(&one, &other);
+        assert!(other.marks[0].points().lacks(&one.marks[0].points()));
     }
 }
 
