@@ -13,7 +13,7 @@
 //! quorum in clusters of two to five nodes. `journal/` is a separate model of the decision to merge a failover journal.
 //! `orphan.rs` adds a Xen domain that outlives its engine. `busy.rs` adds a failover while Pacemaker waits for another action.
 //! `deferred_stop.rs` adds an instance that outlives its stop action. `waiting_move.rs` is a separate model of a standby
-//! during a long sync. `rollback.rs` adds a host that returns from a snapshot.
+//! during a long sync. `rollback.rs` adds a host or a disk that returns from a snapshot, a clock step and lost file times.
 //!
 //! `service.rs` checks liveness and explains why it does not use stateright for that.
 //!

@@ -3,9 +3,13 @@
 //!
 //! The disk has two blocks and is shared or replicated. A power failure loses an arbitrary part of a backend's cache. The
 //! model assumes atomic transactions (see `protocol_model.rs`) and safe promotion (see `cluster_model.rs`). Removing any
-//! guard must produce a counterexample. `journal/` is a separate model of the failover journal, and `rollback.rs` one of
-//! the sync points.
+//! guard must produce a counterexample. `journal/` is a separate model of the failover journal. `rollback.rs`,
+//! `cold_boot/` and `sample.rs` are separate models of a copy that goes back in time.
 
+#[path = "disk_model/cold_boot/mod.rs"]
+mod cold_boot;
+#[path = "disk_model/history.rs"]
+mod history;
 #[path = "disk_model/journal/mod.rs"]
 mod journal;
 #[path = "disk_model/mod.rs"]
@@ -14,6 +18,10 @@ mod model;
 mod resize;
 #[path = "disk_model/rollback.rs"]
 mod rollback;
+#[path = "disk_model/rollback_tests.rs"]
+mod rollback_tests;
+#[path = "disk_model/sample.rs"]
+mod sample;
 #[path = "common/search.rs"]
 mod search;
 
@@ -133,27 +141,5 @@ fn a_resize_needs_each_guard() {
     ] {
         let missing = Some(guard);
         assert_violated(guard, resize::Resize { missing }, property);
-    }
-}
-
-#[test]
-fn a_host_from_a_snapshot_is_never_taken_for_current() {
-    search(rollback::Rollback { missing: None }, None).assert_properties();
-}
-
-#[test]
-fn the_sync_points_need_each_guard() {
-    use rollback::{EQUAL_COPIES, Guard, NEWER_IS_KEPT, NO_FALSE_ALARM, Rollback};
-    for (guard, property) in [
-        (Guard::ComparePoints, EQUAL_COPIES),
-        (Guard::RetainClearedBits, EQUAL_COPIES),
-        (Guard::AwaitAnswer, NO_FALSE_ALARM),
-        (Guard::PointAtResync, EQUAL_COPIES),
-        (Guard::TargetMarksResync, EQUAL_COPIES),
-        (Guard::RefuseOlderSource, NEWER_IS_KEPT),
-        (Guard::BehindStaysBehind, NEWER_IS_KEPT),
-    ] {
-        let missing = Some(guard);
-        assert_violated(guard, Rollback { missing }, property);
     }
 }

@@ -84,6 +84,9 @@ pub enum Action {
     ForceBoot { node: Node },
     TakeSnapshot { node: Node },
     RollBack { node: Node },
+    RollBackDisk { node: Node },
+    StepClock,
+    LoseFileTimes { node: Node },
     WriteDifferentDisks,
     InterruptRestore { node: Node },
 }

@@ -100,6 +100,7 @@ impl Cluster {
                 let peer = &mut state.hosts[other(node)];
                 peer.has_unique_data |= peer.current;
             }
+            state.hosts[node].note_run();
             state.release_alone(node, generation);
         }
     }

@@ -103,7 +103,7 @@ impl Cluster {
         if has_rival && self.has_guard(Guard::CompareAtFirstStart) {
             return false;
         }
-        if self.sees_rollback(state, node) {
+        if self.sees_rollback(state, node) || self.needs_choice(state, other(node)) {
             return false;
         }
         if self.boots_elsewhere {

@@ -50,6 +50,12 @@ pub enum Event {
     Snapshot,
     /// That host returns to it while it is off.
     RollBack,
+    /// Only its disk returns, and its records stay.
+    RollBackDisk,
+    /// The clock of a protected primary is ahead for a moment.
+    ClockStep,
+    /// The files of a host that is off get the present time, as after `cp -r`.
+    LoseFileTimes,
     /// Each node has its own data before the first start.
     DifferentDisks,
     /// `kemari restore` fails after it has written a part of the disks.
@@ -138,6 +144,7 @@ impl Cluster {
                 {
                     actions.push(Action::WriteDifferentDisks);
                 }
+                Event::ClockStep if Self::is_replicating(state) => actions.push(Action::StepClock),
                 Event::Fencing if state.fencing_works => actions.push(Action::BreakFencing),
                 _ => actions.extend(
                     NODES
@@ -211,6 +218,8 @@ impl Cluster {
             Event::ForceBoot => Self::can_force(state, node).then_some(Action::ForceBoot { node }),
             Event::Snapshot => Some(Action::TakeSnapshot { node }),
             Event::RollBack => Self::rollback_of(state, node),
+            Event::RollBackDisk => Self::disk_rollback_of(state, node),
+            Event::LoseFileTimes => (!host.powered).then_some(Action::LoseFileTimes { node }),
             Event::InterruptedRestore => (Self::are_at_rest(state) && state.restoring.is_none())
                 .then_some(Action::InterruptRestore { node }),
             Event::FalseConfirmation => {

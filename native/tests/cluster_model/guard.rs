@@ -111,6 +111,16 @@ pub enum Guard {
     BehindDoesNotBoot,
     /// The engine refuses a resync from a primary whose sync points show a rollback.
     NewerDiskIsKept,
+    /// An engine compares the sample with the disk at its start.
+    SampleAtStart,
+    /// A node whose disk alone has gone back does not boot the guest, even if its peer is absent.
+    RolledBackDoesNotBoot,
+    /// Neither node boots the guest if the one that is behind has run it since.
+    ChoiceAfterLoneBoot,
+    /// Points are counters. Release 0.8.0 takes them from the clock, so a point in the future hides each later boot.
+    PointsAreCounters,
+    /// The boots show whether a node has run the guest. Release 0.8.0 compares a file time with the peer's common point.
+    BootsShowRun,
     /// A constraint from before a forced boot is removed.
     SupersededIsRemoved,
     /// The constraint of an unfinished restore stays, even with `boot_elsewhere`.

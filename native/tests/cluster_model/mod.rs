@@ -37,8 +37,9 @@ pub use self::failures::{
 };
 pub use self::guard::Guard;
 pub use self::properties::{
-    BOUNDED, DATA_IS_KEPT, LAST_COPY, MOVE_IS_REFUSED, NO_SPLIT_BRAIN, NOT_BARRED, OUTPUT_COMMIT,
-    PROMOTE_NEEDS_PROOF, PROTECTED, RESTORE_IS_COMPLETE, SAFETY, SOLO_NEEDS_PROOF,
+    BOUNDED, DATA_IS_KEPT, LAST_COPY, MOVE_IS_REFUSED, NO_NEEDLESS_CHOICE, NO_SPLIT_BRAIN,
+    NOT_BARRED, OUTPUT_COMMIT, PROMOTE_NEEDS_PROOF, PROTECTED, RESTORE_IS_COMPLETE, SAFETY,
+    SOLO_NEEDS_PROOF,
 };
 pub use self::service::Graph;
 pub use self::spare_nodes::SpareNodes;
@@ -217,6 +218,9 @@ impl Cluster {
             Action::ForceBoot { node } => self.force_boot(state, node),
             Action::TakeSnapshot { node } => Self::take_snapshot(state, node),
             Action::RollBack { node } => Self::roll_back(state, node)?,
+            Action::RollBackDisk { node } => Self::roll_back_disk(state, node)?,
+            Action::StepClock => state.has_clock_stepped = true,
+            Action::LoseFileTimes { node } => state.hosts[node].has_lost_file_times = true,
             Action::WriteDifferentDisks => Self::differ(state),
             Action::InterruptRestore { node } => Self::interrupt_restore(state, node),
             _ => return None,

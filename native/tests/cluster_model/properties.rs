@@ -28,7 +28,10 @@ pub const DATA_IS_KEPT: &str = "no resync overwrites data that only the operator
 
 pub const RESTORE_IS_COMPLETE: &str = "no guest runs on partly restored disks";
 
-pub const SAFETY: [&str; 10] = [
+pub const NO_NEEDLESS_CHOICE: &str =
+    "a node that is behind causes a choice only if it has data of its own";
+
+pub const SAFETY: [&str; 11] = [
     OUTPUT_COMMIT,
     SOLO_NEEDS_PROOF,
     PROMOTE_NEEDS_PROOF,
@@ -39,6 +42,7 @@ pub const SAFETY: [&str; 10] = [
     BOUNDED,
     DATA_IS_KEPT,
     RESTORE_IS_COMPLETE,
+    NO_NEEDLESS_CHOICE,
 ];
 
 pub fn has_service(state: &State) -> bool {
@@ -97,6 +101,11 @@ fn keeps_data(_: &Cluster, state: &State) -> bool {
     !state.hosts.iter().any(is_overwritten)
 }
 
+fn has_no_needless_choice(cluster: &Cluster, state: &State) -> bool {
+    (NODES.into_iter())
+        .all(|node| !cluster.needs_choice(state, node) || state.hosts[node].has_unique_data)
+}
+
 fn is_promoting(state: &State, is_it: impl Fn(Engine) -> bool) -> bool {
     state
         .hosts
@@ -143,6 +152,7 @@ pub fn properties() -> Vec<Property<Cluster>> {
         }),
         Property::always(MOVE_IS_REFUSED, refuses_moves),
         Property::always(DATA_IS_KEPT, keeps_data),
+        Property::always(NO_NEEDLESS_CHOICE, has_no_needless_choice),
         Property::always(RESTORE_IS_COMPLETE, |_: &Cluster, state: &State| {
             state.restoring.is_none() || state.primary().is_none()
         }),

@@ -3,8 +3,9 @@
 use super::Cluster;
 use super::action::Action;
 use super::guard::Guard;
+use super::rollback::DiskState;
 use super::state::{
-    Constraint, ERA_GENERATIONS, Engine, ForcedBoot, NODES, Node, Operation, PersistentState,
+    Constraint, ERA_GENERATIONS, Engine, ForcedBoot, Host, NODES, Node, Operation, PersistentState,
     State, Sync, era_of, other,
 };
 
@@ -40,6 +41,10 @@ impl Cluster {
         if is_alone {
             Self::unblock_quorum(state, node);
         }
+        if self.needs_choice(state, peer) {
+            // The advice has told the operator of the peer's later writes.
+            state.hosts[peer].has_unique_data = false;
+        }
         let own = state.hosts[node].persisted;
         let generation = if !is_alone && Self::is_first_start(state) {
             // The operator has named the peer's disks.
@@ -59,7 +64,7 @@ impl Cluster {
         absent.has_unique_data |= absent.current && is_stale;
         absent.current = false;
         let host = &mut state.hosts[node];
-        host.current = true;
+        (host.current, host.disk) = (true, DiskState::Intact);
         host.persisted.begin_generation(generation, node);
         host.forced_boot = Some(ForcedBoot {
             generation,
@@ -154,9 +159,10 @@ impl Cluster {
 
     pub fn invalidate(state: &mut State, node: Node) {
         Self::stop(state, node);
-        state.hosts[other(node)].is_behind = false;
+        state.hosts.iter_mut().for_each(Host::forget_rollback);
         let host = &mut state.hosts[node];
         (host.has_unique_data, host.current) = (false, false);
+        host.disk = DiskState::Intact;
         host.persisted = PersistentState {
             generation: 0,
             owner: other(node),

@@ -2,7 +2,8 @@
 
 use super::Cluster;
 use super::guard::Guard;
-use super::state::{Engine, Mode, NODES, Node, Operation, State, Step, Sync, other};
+use super::rollback::DiskState;
+use super::state::{Engine, Host, Mode, NODES, Node, Operation, State, Step, Sync, other};
 
 impl State {
     /// The node whose guest runs; there is never more than one (I3).
@@ -139,11 +140,9 @@ impl Cluster {
         state.hosts[node].engine = Engine::Primary { mode, generation };
         let current = state.hosts[node].current;
         state.hosts[node].has_unique_data = false;
-        state
-            .hosts
-            .iter_mut()
-            .for_each(|host| host.is_behind = false);
+        state.hosts.iter_mut().for_each(Host::forget_rollback);
         let secondary = &mut state.hosts[other(node)];
+        secondary.disk = DiskState::Intact;
         (secondary.engine, secondary.current) = (Engine::InSync { generation }, current);
         Some(())
     }

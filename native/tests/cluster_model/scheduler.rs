@@ -62,6 +62,7 @@ impl Cluster {
             host.engine_outdated = host.persisted.outdated_through;
         }
         host.operation = Operation::Unpromoted;
+        self.compare_sample(host);
     }
 
     /// Persists the final state and stops the engine. A connected secondary sends an outdate notice.

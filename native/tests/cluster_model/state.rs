@@ -3,7 +3,7 @@
 //! The model does not count packets. `Host::current` records whether a host's copy, in memory or on disk, covers all
 //! released output. An unprotected guest is assumed to send immediately, which is the worst case.
 
-use super::rollback::Snapshot;
+use super::rollback::{DiskState, Snapshot};
 
 /// One of the two nodes.
 pub type Node = usize;
@@ -189,6 +189,11 @@ pub struct Host {
     pub has_unique_data: bool,
     /// The peer has recorded a later sync point with this host than this host has.
     pub is_behind: bool,
+    /// This host has booted the guest while it was behind. Its list of boots shows that.
+    pub has_run_since: bool,
+    pub disk: DiskState,
+    /// All files have the time of a recent copy.
+    pub has_lost_file_times: bool,
     pub forced_boot: Option<ForcedBoot>,
 }
 
@@ -241,6 +246,8 @@ pub struct State {
     /// The node whose restore has left the shared disks inconsistent.
     pub restoring: Option<Node>,
     pub snapshot: Option<Snapshot>,
+    /// The pair has recorded a point while the primary's clock was ahead.
+    pub has_clock_stepped: bool,
     /// Number of failures and administrator commands so far.
     pub events: u8,
 }
@@ -348,6 +355,9 @@ impl State {
             current: false,
             has_unique_data: false,
             is_behind: false,
+            has_run_since: false,
+            disk: DiskState::Intact,
+            has_lost_file_times: false,
             forced_boot: None,
         };
         let primary = Host {
@@ -385,6 +395,7 @@ impl State {
             eras: 0,
             restoring: None,
             snapshot: None,
+            has_clock_stepped: false,
             events: 0,
         }
     }

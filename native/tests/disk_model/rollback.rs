@@ -1,9 +1,12 @@
-//! A model of the sync points, with a host that returns from a snapshot. It follows `disk/replication/sync_points.rs`.
+//! A model of the sync points, with a host or its disk alone that returns from a snapshot. It follows `disk/replication/sync_points.rs`.
 //!
-//! Either host may boot the guest, as after `kemari force-boot`. The clocks stand still, which is the worst case. The main model
-//! covers caches and the order of writes, so each write here is durable at once.
+//! Either host may boot the guest, as after `kemari force-boot`. The main model covers caches and the order of writes, so each write
+//! here is durable at once. `sample.rs` covers the sample, so the engine here notices each disk that has gone back alone.
+//! `cold_boot/` adds a third host, clocks and file times.
 
 use stateright::{Model, Property};
+
+use crate::history::{BOOTS_MAX, History};
 
 pub const EQUAL_COPIES: &str = "the copies of a protected guest are equal";
 pub const NEWER_IS_KEPT: &str = "no resync overwrites a recorded write that its source has lost";
@@ -17,24 +20,30 @@ const CRASHES_MAX: u8 = 1;
 /// A safeguard that a test can remove.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Guard {
-    /// `SyncPoints::are_in_step`.
+    /// The resync is full if either copy lacks writes that the other has shared.
     ComparePoints,
     /// `PointExchange::retain`.
     RetainClearedBits,
     /// The primary begins a point only after the answer to the last one.
     AwaitAnswer,
-    /// `SyncPoints::for_resync` records a new point.
+    /// The source of a resync records a new point.
     PointAtResync,
     /// `State::records_writes`.
     TargetMarksResync,
     /// `overwrite::admit`.
     RefuseOlderSource,
-    /// `SyncPoints::for_resync` records no point on a primary that is behind.
+    /// A source that lacks writes of its target records no point.
     BehindStaysBehind,
+    /// A cold boot appends to the list of boots.
+    BootIsListed,
+    /// A disk that has gone back alone gets a new replica ID.
+    SampleRenewsId,
+    /// A disk that has gone back alone loses its points and boots.
+    SampleResetsHistory,
 }
 
 pub struct Rollback {
-    pub missing: Option<Guard>,
+    pub missing: &'static [Guard],
 }
 
 /// One bit for each block.
@@ -49,11 +58,10 @@ struct Disk {
     retained: [Bits; 2],
     id: u8,
     is_inconsistent: bool,
-    own: u8,
-    common: u8,
+    history: History,
     /// One bit for each write in the history of this copy. No decision may read this.
-    history: u8,
-    /// The part of `history` that the common point stands for.
+    writes: u8,
+    /// The part of `writes` that the common point stands for.
     vouched: u8,
 }
 
@@ -65,11 +73,11 @@ impl Disk {
     fn write(&mut self, block: usize, number: u8) {
         self.blocks[block] = number;
         self.dirty |= 1 << block;
-        self.history |= 1 << number;
+        self.writes |= 1 << number;
     }
 
     fn record(&mut self, own: u8, common: u8) {
-        (self.own, self.common) = (own, common);
+        (self.history.own, self.history.common) = (own, common);
         self.retained = [0, self.retained[0]];
     }
 
@@ -82,8 +90,8 @@ impl Disk {
         }
     }
 
-    fn is_behind(&self, other: &Self) -> bool {
-        self.own < other.common
+    fn lacks(&self, other: &Self) -> bool {
+        self.history.lacks(&other.history)
     }
 }
 
@@ -98,11 +106,11 @@ enum Phase {
     Storing(usize),
 }
 
-/// How far the last point of the primary has come. `history` is what both hosts had stored when it began.
+/// How far the last point of the primary has come. `writes` is what both hosts had stored when it began.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Point {
     Answered,
-    Recorded { history: u8 },
+    Recorded { writes: u8 },
     Accepted,
 }
 
@@ -140,13 +148,14 @@ pub enum Action {
     Crash(usize),
     TakeSnapshot(usize),
     RollBack,
+    RollBackDisk,
     Boot(usize),
     Permit,
 }
 
 impl Rollback {
     fn has(&self, guard: Guard) -> bool {
-        self.missing != Some(guard)
+        !self.missing.contains(&guard)
     }
 
     fn clear(&self, disk: &mut Disk, bits: Bits) {
@@ -160,7 +169,7 @@ impl Rollback {
     }
 
     fn merge(&self, state: &mut State, ours: &mut Disk, theirs: &Disk) {
-        let is_in_step = !ours.is_behind(theirs) && !theirs.is_behind(ours);
+        let is_in_step = !ours.lacks(theirs) && !theirs.lacks(ours);
         *ours = ours.restarted();
         ours.dirty |= theirs.marked();
         if ours.id != theirs.id || (!is_in_step && self.has(Guard::ComparePoints)) {
@@ -169,26 +178,25 @@ impl Rollback {
             (ours.id, ours.dirty) = (state.ids, Bits::MAX);
         }
         ours.dirty &= (1 << BLOCKS) - 1;
-        let stays = ours.is_behind(theirs) && self.has(Guard::BehindStaysBehind);
+        let stays = ours.lacks(theirs) && self.has(Guard::BehindStaysBehind);
         if self.has(Guard::PointAtResync) && !stays {
-            ours.own = ours.own.max(theirs.own) + 1;
+            ours.history.own = ours.history.own.max(theirs.history.own) + 1;
         }
         (state.phase, state.point) = (Phase::Merged, Point::Answered);
     }
 
     fn begin_resync(&self, state: &mut State, ours: &Disk, theirs: &mut Disk) {
         let may_lose = theirs.is_inconsistent || state.has_permit;
-        if ours.is_behind(theirs) && !may_lose && self.has(Guard::RefuseOlderSource) {
+        if ours.lacks(theirs) && !may_lose && self.has(Guard::RefuseOlderSource) {
             (state.phase, state.has_alarmed) = (Phase::Solo, true);
             return;
         }
-        state.has_overwritten_newer |= !may_lose && theirs.vouched & !ours.history != 0;
+        state.has_overwritten_newer |= !may_lose && theirs.vouched & !ours.writes != 0;
         *theirs = Disk {
             blocks: theirs.blocks,
             id: ours.id,
             is_inconsistent: true,
-            own: ours.own,
-            common: ours.own,
+            history: ours.history.shared(),
             ..Disk::default()
         };
         (state.phase, state.has_permit) = (Phase::Copying, false);
@@ -226,22 +234,39 @@ impl Rollback {
                 self.clear(ours, 1 << block);
             }
             (Action::CompleteResync, Phase::Copying, _) if ours.dirty == 0 => {
-                (theirs.is_inconsistent, theirs.history) = (false, ours.history);
+                (theirs.is_inconsistent, theirs.writes) = (false, ours.writes);
                 state.phase = Phase::Protected;
             }
             (Action::RecordPoint, _, point) if is_linked && ours.retained != [0; 2] => {
                 (point == Point::Answered || !self.has(Guard::AwaitAnswer)).then_some(())?;
-                ours.record(ours.own + 1, ours.own);
-                let history = ours.history & theirs.history;
-                state.point = Point::Recorded { history };
+                ours.record(ours.history.own + 1, ours.history.own);
+                let writes = ours.writes & theirs.writes;
+                state.point = Point::Recorded { writes };
             }
-            (Action::AcceptPoint, _, Point::Recorded { history }) if is_linked => {
-                theirs.record(ours.own, ours.own);
-                (theirs.vouched, state.point) = (history, Point::Accepted);
+            (Action::AcceptPoint, _, Point::Recorded { writes }) if is_linked => {
+                theirs.record(ours.history.own, ours.history.own);
+                (theirs.vouched, state.point) = (writes, Point::Accepted);
             }
             (Action::TakeAnswer, _, Point::Accepted) => state.point = Point::Answered,
             _ => return None,
         }
+        Some(())
+    }
+
+    fn roll_back_disk(&self, state: &mut State) -> Option<()> {
+        let (host, old) = state.snapshot.take()?;
+        let disk = &mut state.disks[host];
+        (disk.blocks != old.blocks).then_some(())?;
+        (disk.blocks, disk.writes, disk.vouched) = (old.blocks, old.writes, 0);
+        if self.has(Guard::SampleRenewsId) {
+            state.ids += 1;
+            disk.id = state.ids;
+        }
+        if self.has(Guard::SampleResetsHistory) {
+            disk.history = History::rolled_back();
+        }
+        state.has_rolled_back = true;
+        Self::crash(state, host);
         Some(())
     }
 
@@ -261,8 +286,17 @@ impl Model for Rollback {
     type Action = Action;
 
     fn init_states(&self) -> Vec<State> {
+        // Host 0 has booted the guest, and its first resync has recorded point 1.
+        let mut history = History::default();
+        if self.has(Guard::BootIsListed) {
+            history.boot(0, BOOTS_MAX);
+        }
+        history.own = 1;
         vec![State {
-            disks: [Disk::default(); 2],
+            disks: [history, history.shared()].map(|history| Disk {
+                history,
+                ..Disk::default()
+            }),
             primary: Some(0),
             phase: Phase::Protected,
             point: Point::Answered,
@@ -294,7 +328,7 @@ impl Model for Rollback {
         }
         match (state.snapshot, state.has_rolled_back) {
             (None, false) => actions.extend((0..2).map(Action::TakeSnapshot)),
-            (Some(_), _) => actions.push(Action::RollBack),
+            (Some(_), _) => actions.extend([Action::RollBack, Action::RollBackDisk]),
             (None, true) if state.has_alarmed => actions.push(Action::Permit),
             (None, true) => {}
         }
@@ -313,7 +347,15 @@ impl Model for Rollback {
                 (state.disks[host], state.has_rolled_back) = (disk, true);
                 Self::crash(&mut state, host);
             }
-            Action::Boot(host) => state.primary = Some(host),
+            Action::RollBackDisk => self.roll_back_disk(&mut state)?,
+            Action::Boot(host) => {
+                state.primary = Some(host);
+                if self.has(Guard::BootIsListed) {
+                    // Each boot follows another crash or the rollback.
+                    let id = state.crashes + u8::from(state.has_rolled_back);
+                    state.disks[host].history.boot(id, BOOTS_MAX);
+                }
+            }
             Action::Permit => state.has_permit = true,
             _ => {
                 let primary = state.primary?;
@@ -328,7 +370,7 @@ impl Model for Rollback {
 
     /// A refused primary repeats its attempt without end.
     fn within_boundary(&self, state: &State) -> bool {
-        state.ids <= 3 && state.disks.iter().all(|disk| disk.own < 20)
+        state.ids <= 3 && state.disks.iter().all(|disk| disk.history.own < 20)
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
