@@ -25,6 +25,8 @@ export const diskCopies = v.array(
     name: v.string(),
     /** `inconsistent`: the disk is invalidated, or the target of an unfinished resync. */
     state: v.picklist(['consistent', 'inconsistent', 'restored', 'damaged']),
+    /** Copies of one disk have the same lineage. Null if the bitmap is invalidated or damaged. */
+    lineage: v.nullable(v.string()),
     /** The engine has seen data on the disk. */
     has_content: v.boolean(),
     /** The modification time of an image, if the engine has closed it cleanly. */

@@ -7,6 +7,7 @@ const diskPoints = v.object({
   name: v.string(),
   own: v.number(),
   common: v.number(),
+  lineage: v.optional(v.string()),
   boots: v.optional(v.array(bootRecord), []),
   is_rolled_back: v.optional(v.boolean(), false),
 });
@@ -19,11 +20,11 @@ export const syncPoints = v.object({
 });
 export type SyncPoints = v.InferOutput<typeof syncPoints>;
 
-/** What a node publishes. Returns undefined if no disk has points, or if one is inconsistent. */
+/** What a node publishes. Returns undefined if no disk has a history, or if one is inconsistent. */
 export function syncPointsOf(copies: readonly DiskCopy[]): SyncPoints | undefined {
-  const disks = copies
-    .filter(({ own }) => own > 0)
-    .map(({ name, own, common, boots, is_rolled_back }) => ({ name, own, common, boots, is_rolled_back }));
+  const disks = copies.flatMap(({ name, own, common, lineage, boots, is_rolled_back }) =>
+    lineage === null ? [] : { name, own, common, lineage, boots, is_rolled_back },
+  );
   if (disks.length === 0 || hasInconsistentDisk(copies)) return undefined;
   const hasRunAlone = disks.some((disk) => unsharedBoot(disk) !== undefined);
   return { disks, began_ms: hasRunAlone ? Number.MAX_SAFE_INTEGER : 0 };
@@ -33,6 +34,12 @@ export function syncPointsOf(copies: readonly DiskCopy[]): SyncPoints | undefine
 export function unsharedBoot({ boots, common }: DiskPoints): BootRecord | undefined {
   const last = boots.at(-1);
   return last && common <= last.after ? last : undefined;
+}
+
+/** A new lineage counts its points from 0 again, so only those of related copies can be compared. */
+export function areRelated(one: DiskPoints, other: DiskPoints): boolean {
+  const isKnown = one.lineage !== undefined && other.lineage !== undefined;
+  return one.name === other.name && (!isKnown || one.lineage === other.lineage);
 }
 
 /** Whether `disk` lacks writes that `other` has shared with a peer. The engine applies the same rule to a resync. */

@@ -44,7 +44,7 @@ function viewOf(me: string, sides: readonly Side[], setting: Setting = {}) {
     peer_disks: states,
     points: new Map(sides.flatMap(([, one], index) => (one ? [[`n${index + 1}`, one] as const] : []))),
   };
-  const copies = decideCopies({ ...base, records });
+  const copies = decideCopies({ ...base, records, boot_elsewhere });
   const boot = { is_forced, is_uncompared: false, rivals: [], inconsistent: new Set<string>(), copies };
   const engine = { role: 'secondary', state: 'empty' } as const;
   const may_boot = decideColdEligibility({ ...base, boot, boot_elsewhere, engine }, 'vm1').kind === 'cold';
@@ -157,6 +157,12 @@ describe('the nodes that may boot', () => {
       ['5:n1:protected', points(8, 8)],
       [],
     ],
+    [
+      'a boot from a snapshot without points',
+      ['2:n1:solo', points(0, 0, { alone: 0 })],
+      ['5:n1:protected', points(8, 8)],
+      [],
+    ],
     ['a rollback of both disks', ['6:n1:clean', ROLLED_BACK], ['5:n1:outdated', ROLLED_BACK], ['n1']],
     ['a run of release 0.7.0', ['5:n1:protected', undefined], ['5:n1:protected', points(8, 8)], ['n1', 'n2']],
   ])('after %s', (_, first, second, expected) => {
@@ -169,6 +175,32 @@ describe('the nodes that may boot', () => {
       ['5:n1:outdated', points(8, 8)],
     ];
     expect(bootable(...pair, ['2:n1:outdated', points(2, 2)])).toEqual(['n1', 'n2']);
+  });
+
+  const pairWith = (change: Partial<DiskPoints>): Side[] => [
+    ['5:n1:clean', points(9, 8, { late: 0 }, change)],
+    ['5:n1:outdated', points(8, 8, { late: 0 }, change)],
+  ];
+
+  test('a spare with the points of a replaced disk holds up no boot', () => {
+    const spare: Side = ['2:n1:outdated', points(70, 70, { first: 0 }, { lineage: 'old' })];
+    expect(bootable(...pairWith({ lineage: 'new' }), spare)).toContain('n1');
+    expect(bootable(...pairWith({ lineage: 'old' }), spare)).not.toContain('n1');
+  });
+
+  test('the lone boot of a spare needs a choice, except with boot_elsewhere', () => {
+    const sides: Side[] = [...pairWith({}), ['2:n3:solo', points(0, 0, { alone: 0 })]];
+    const mayBoot = [false, true].map((boot_elsewhere) => viewOf('n1', sides, { boot_elsewhere }).may_boot);
+    expect(mayBoot).toEqual([false, true]);
+  });
+
+  test('a forgotten boot of a spare is no lone one because a disk was idle', () => {
+    const withIdle = (busy: SyncPoints, idle: SyncPoints) => ({ disks: [...busy.disks, ...idle.disks] });
+    const pair = withIdle(points(99, 98, { late: 60 }), points(9, 9, { late: 8 }, { name: 'nvram' }));
+    const spare = withIdle(points(9, 8, { old: 4 }), points(3, 1, { old: 2 }, { name: 'nvram' }));
+    expect(bootable(['9:n1:clean', pair], ['9:n1:outdated', pair], ['2:n3:protected', spare])).toContain(
+      'n1',
+    );
   });
 
   test('a peer that is behind does not hide one that is ahead', () => {

@@ -86,6 +86,11 @@ async function publish(
   // Copies that cannot be examined count as inconsistent. The limit leaves time for the node state.
   const toolMs = Math.min(limits.host_probe_ms, leftMs / 3);
   const copies = await readCopies(paths, enginePath(env), toolMs).catch(() => undefined);
+  // A cold boot follows a probe, and a peer must not take this node for one without points.
+  if (!copies && when === 'probe') {
+    await deletePrivateAttribute(attributeName('node_state', paths.resource), node);
+    return;
+  }
   // A peer takes a node state without a candidate as a node without data.
   if (when === 'probe') await publishDisks(paths, env, node, known, copies ?? []);
   // This precedes the node state, so that `kemari invalidate` never sees the state without it.

@@ -6,7 +6,13 @@ import { eraOf } from '../../common/era.js';
 import type { NodeState, NodeStates } from '../../state/attribute.js';
 import type { DurableState } from '../../state/durable-state.js';
 import { overlooksEra, type ForcedBoot } from '../../state/forced-boot.js';
-import { lacks, unsharedBoot, type DiskPoints, type SyncPoints } from '../../state/sync-points.js';
+import {
+  areRelated,
+  lacks,
+  unsharedBoot,
+  type DiskPoints,
+  type SyncPoints,
+} from '../../state/sync-points.js';
 import { isNewer } from './compare-states.js';
 
 export interface CopiesEvidence {
@@ -22,6 +28,8 @@ export interface CopiesEvidence {
   readonly replaced?: ReadonlyMap<string, string>;
   /** The nodes with an unfinished resync or restore. */
   readonly inconsistent?: ReadonlySet<string>;
+  /** The operator accepts that another node boots without the writes of a lost one. */
+  readonly boot_elsewhere?: boolean;
   /** The records of the forced boots, including that of this node. */
   readonly records?: readonly ForcedBoot[];
 }
@@ -102,40 +110,54 @@ interface Copy extends Pick<NodeState, 'generation' | 'owner' | 'sync'> {
 }
 
 /** Compares this node with each peer. */
-function findRollbacks({ me, durable, peer_disks, points }: CopiesEvidence): Rollback[] {
+function findRollbacks(evidence: CopiesEvidence): Rollback[] {
+  const { me, durable, peer_disks, points } = evidence;
   const own = { ...durable, node: me, disks: points.get(me)?.disks ?? [] };
-  const isPair = peer_disks.size === 1;
   return [...peer_disks].flatMap(([node, state]): Rollback | [] => {
     // Between eras, the operator has chosen in a forced boot.
     if (!state || eraOf(state.generation) !== eraOf(own.generation)) return [];
     const peer = { ...state, node, disks: points.get(node)?.disks ?? [] };
-    const isOwnBehind = someDisk(own, peer, lacks);
-    const isPeerBehind = someDisk(peer, own, lacks);
+    const isOwnBehind = lacksWrites(own, peer);
+    const isPeerBehind = lacksWrites(peer, own);
     if (isOwnBehind && isPeerBehind) return { kind: 'diverged', behind: me, ahead: node };
-    if (isOwnBehind) return judgeRollback(own, peer, isPair) ?? [];
-    return isPeerBehind ? (judgeRollback(peer, own, isPair) ?? []) : [];
+    if (isOwnBehind) return judgeRollback(own, peer, evidence) ?? [];
+    return isPeerBehind ? (judgeRollback(peer, own, evidence) ?? []) : [];
   });
 }
 
-/** Whether `holds` is true for the two copies of any disk. */
-function someDisk(one: Copy, other: Copy, holds: (disk: DiskPoints, theirs: DiskPoints) => boolean): boolean {
-  return one.disks.some((disk) =>
-    other.disks.some((theirs) => theirs.name === disk.name && holds(disk, theirs)),
+/** Each disk of `one`, with its copy on `other`. */
+function relatedDisks(one: Copy, other: Copy): (readonly [DiskPoints, DiskPoints])[] {
+  return one.disks.flatMap((disk) =>
+    other.disks.filter((theirs) => areRelated(disk, theirs)).map((theirs) => [disk, theirs] as const),
   );
 }
 
-function judgeRollback(behind: Copy, ahead: Copy, isPair: boolean): Rollback | undefined {
-  const wasPrimary = isPair || ahead.owner === behind.node;
-  const mayHaveRunAlone = wasPrimary && behind.owner === behind.node && behind.sync !== 'protected';
-  const showsLoneRun = (disk: DiskPoints, theirs: DiskPoints): boolean => {
-    // Release 0.8.0 records no boots, and a disk that has gone back in time without its bitmap loses them.
-    if (disk.boots.length === 0) return mayHaveRunAlone;
+function lacksWrites(one: Copy, other: Copy): boolean {
+  return relatedDisks(one, other).some(([disk, theirs]) => lacks(disk, theirs));
+}
+
+/** Whether `one` has booted the guest without `other`. An idle disk shares no point after a boot, so all must agree. */
+function hasBootedAlone(one: Copy, other: Copy): boolean {
+  return relatedDisks(one, other).every(([disk, theirs]) => {
     const boot = unsharedBoot(disk);
     return boot !== undefined && !theirs.boots.some(({ id }) => id === boot.id);
-  };
-  const hasRunSince = behind.generation > ahead.generation || someDisk(behind, ahead, showsLoneRun);
-  // Any other node is a spare, which may simply have been away.
-  if (!hasRunSince && !wasPrimary && behind.generation < ahead.generation) return undefined;
+  });
+}
+
+function judgeRollback(
+  behind: Copy,
+  ahead: Copy,
+  { peer_disks, boot_elsewhere = false }: CopiesEvidence,
+): Rollback | undefined {
+  const wasPrimary = peer_disks.size === 1 || ahead.owner === behind.node;
+  // Release 0.8.0 records no boots, and a disk that has gone back in time without its bitmap loses them.
+  const ranAlone = relatedDisks(behind, ahead).some(([{ boots }]) => boots.length === 0)
+    ? wasPrimary && behind.owner === behind.node && behind.sync !== 'protected'
+    : hasBootedAlone(behind, ahead);
+  const hasRunSince = behind.generation > ahead.generation || ranAlone;
+  // Any other node is a spare, which may simply have been away. With boot_elsewhere, the guest has continued without its writes.
+  const isSpare = !wasPrimary && behind.generation < ahead.generation;
+  if (isSpare && (!hasRunSince || boot_elsewhere)) return undefined;
   // The guest has continued without an outdated copy. Its images may have survived the rollback of the records.
   const needsChoice = hasRunSince || (wasPrimary && ahead.sync === 'outdated');
   return { kind: needsChoice ? 'choice' : 'behind', behind: behind.node, ahead: ahead.node };

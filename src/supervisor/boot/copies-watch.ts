@@ -57,6 +57,7 @@ export class CopiesWatch {
       points,
       replaced,
       inconsistent,
+      boot_elsewhere: launch.boot_elsewhere,
       // With shared disks, all eras have written to the same copy.
       records: launch.copies === 'none' ? [] : records,
     });

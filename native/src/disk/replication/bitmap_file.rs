@@ -119,6 +119,15 @@ impl Record {
         record.unwrap_or(Self::Nothing)
     }
 
+    /// The replica ID, unless the file has lost it.
+    pub(super) fn id(&self) -> Option<Uuid> {
+        match self {
+            Self::Bitmap(header) => Some(header.copy.id),
+            Self::Restored { id, .. } => Some(*id),
+            Self::Invalidated | Self::Nothing => None,
+        }
+    }
+
     /// Reads `file` from its start. A file that lacks some of its bits is corrupt.
     pub(super) fn with_history(file: &File) -> io::Result<(Self, History)> {
         let mut page = Vec::new();

@@ -17,6 +17,7 @@ use crate::sys::durable_file;
 pub struct CopyReport {
     name: String,
     state: CopyState,
+    lineage: Option<String>,
     has_content: bool,
     /// A string, because JavaScript would round the number.
     closed_mtime_ns: Option<String>,
@@ -66,6 +67,7 @@ fn describe(path: &Path) -> io::Result<CopyReport> {
             points, standing, ..
         },
     ) = read_records(path)?;
+    let lineage = record.id().map(lineage_of);
     let (state, header) = match record {
         Record::Bitmap(header) if header.copy.is_consistent => {
             (CopyState::Consistent, Some(header))
@@ -80,10 +82,10 @@ fn describe(path: &Path) -> io::Result<CopyReport> {
         id: format!("{:016x}", boot.id),
         after: boot.after,
     });
-    let lineage = header.map(|header| lineage_of(header.copy.id));
     Ok(CopyReport {
         name: path.file_stem().unwrap_or_default().display().to_string(),
         state,
+        lineage: lineage.map(|lineage| format!("{lineage:016x}")),
         has_content: header.is_some_and(|header| header.has_content),
         closed_mtime_ns: closed.filter(|&ns| ns != 0).map(|ns| ns.to_string()),
         is_replaced: standing.used_lineage.is_some() && standing.used_lineage != lineage,
@@ -114,7 +116,11 @@ fn lineage_file(bitmap: &Path) -> PathBuf {
 
 /// Deletes the `DISK.lineage` that [`read_records`] honours.
 pub(super) fn forget_lineage_file(bitmap: &Path) -> io::Result<()> {
-    match durable_file::remove(&lineage_file(bitmap)) {
+    remove_if_present(&lineage_file(bitmap))
+}
+
+fn remove_if_present(path: &Path) -> io::Result<()> {
+    match durable_file::remove(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => removed,
     }
@@ -138,11 +144,8 @@ pub fn mark_restored(path: &Path, label: &str, above: u64) -> Result<(), BitmapE
     let mark = || {
         let (record, history) = read_records(path)?;
         forget_lineage_file(path)?;
-        let id = match record {
-            Record::Bitmap(header) => header.copy.id,
-            Record::Restored { id, .. } => id,
-            _ if path.exists() => return durable_file::remove(path),
-            _ => return Ok(()),
+        let Some(id) = record.id() else {
+            return remove_if_present(path);
         };
         let point = above.max(history.points.own).saturating_add(1);
         replace_file(path, encode_restored(id, point, label).as_bytes())

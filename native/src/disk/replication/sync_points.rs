@@ -283,6 +283,36 @@ mod tests {
         assert_eq!(new.for_resync(&old).own, 10);
     }
 
+    /// The agent's tests read the same cases.
+    #[test]
+    fn the_comparison_matches_the_contract() {
+        type Side = (u64, u64, Vec<(u64, u64)>);
+        #[derive(serde::Deserialize)]
+        struct Case {
+            #[serde(rename = "case")]
+            name: String,
+            one: Side,
+            other: Side,
+            lacks: [bool; 2],
+        }
+        let cases = include_str!("../../../../test/contract/lacks.json");
+        for case in serde_json::from_str::<Vec<Case>>(cases).expect("JSON") {
+            let [one, other] = [case.one, case.other].map(|(own, common, list)| {
+                let mut boots = Boots::default();
+                for (id, after) in list {
+                    boots.push(Boot { id, after });
+                }
+                SyncPoints { own, common, boots }
+            });
+            assert_eq!(
+                [one.lacks(&other), other.lacks(&one)],
+                case.lacks,
+                "{}",
+                case.name
+            );
+        }
+    }
+
     #[test]
     fn a_bitmap_without_points_lacks_all_shared_writes() {
         let none = SyncPoints::default();

@@ -1,9 +1,10 @@
 use serde_json::{Value, json};
+use uuid::Uuid;
 
 use super::*;
 use crate::disk::replication::bitmap_file::history_offset;
 use crate::disk::replication::boots::{Boot, Boots};
-use crate::disk::{Bitmap, Contents, StorageIdentity, SyncPoints};
+use crate::disk::{Bitmap, Contents, DiskReplicaState, StorageIdentity, SyncPoints};
 
 const BYTES: u64 = 1 << 20;
 
@@ -24,6 +25,11 @@ fn create(path: &Path) -> Bitmap {
 fn the_report_matches_the_contract() {
     let folder = tempfile::tempdir().expect("a folder");
     let marks = create(&folder.path().join("vda.marks"));
+    let copy = DiskReplicaState {
+        id: Uuid::from_u64_pair(0xabc, 1),
+        is_consistent: true,
+    };
+    marks.set_copy(copy).expect("write");
     let mut boots = Boots::default();
     let id = 0x00c0_ffee_00c0_ffee;
     boots.push(Boot { id, after: 3 });
