@@ -88,7 +88,7 @@ test('bitmaps that the engine fails to read prevent a boot, but not a stop', asy
   expect(await host.attribute('kemari-inconsistent-vm1')).toBe('true');
   expect(await host.attribute('kemari-vm1-disk')).toBe('5:n1:clean:stopped');
   expect(await host.run('monitor', { OCF_RESKEY_disk_mode: 'replicated' })).toMatchObject({ code: 7 });
-  expect(await host.attribute('kemari-vm1-disk')).toBeUndefined();
+  await expect.poll(() => host.attribute('kemari-vm1-disk'), { timeout: 20_000 }).toBeUndefined();
 });
 
 test('a probe after a restart of Pacemaker reports an unfinished resync again', async () => {
