@@ -142,6 +142,24 @@ fn bitmaps_of_earlier_releases_cost_no_full_resync() {
 }
 
 #[test]
+fn points_of_release_0_8_0_from_a_clock_that_was_ahead_cost_no_full_resync() {
+    let year_2100_ms = 4_102_444_800_000;
+    let (one, other) = pair();
+    let id = one.marks[0].copy().id;
+    let [one, other] = [one, other].map(|host| {
+        let points = SyncPoints::default().shared(year_2100_ms);
+        host.marks[0].begin_points(points).expect("write");
+        let mut released = snapshot(&host);
+        (released[1].1).truncate(usize::try_from(history_offset(BYTES) + 32).expect("fits"));
+        roll_back(host, &released)
+    });
+    boot(&other);
+    assert!(resync(&other, &one, 1) < PLACE);
+    assert_eq!(one.marks[0].copy().id, id);
+    assert!(one.marks[0].points().common > year_2100_ms);
+}
+
+#[test]
 fn a_resize_keeps_the_points_and_the_retained_bits() {
     let (one, other) = pair();
     write_at(&one, BYTES / 2);
