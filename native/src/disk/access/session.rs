@@ -22,7 +22,7 @@ use super::protocol::{Batch, Extent};
 use crate::disk::backend::buffer::Buffer;
 use crate::disk::backend::sparse::{SparseRead, read_sparse};
 use crate::disk::changes::chunk_set::ChunkSet;
-use crate::disk::replication::bitmap::chunk_bytes;
+use crate::disk::replication::bitmap_file::chunk_bytes;
 use crate::disk::shared::{Mode, Shared, State};
 use crate::disk::writeback::extents::{Content, Extents};
 

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::disk::replication::bitmap::{CHUNKS_MAX, chunk_bytes};
+use crate::disk::replication::bitmap_file::{CHUNKS_MAX, chunk_bytes};
 use crate::support::page_set::PageSet;
 
 /// A set of the chunks of a disk. It keeps the size that the disk had when the set was created.

@@ -4,7 +4,7 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::bitmap::chunk_bytes;
+use super::bitmap_file::chunk_bytes;
 use crate::disk::backend::buffer::Buffer;
 use crate::disk::backend::sparse::read_sparse;
 use crate::disk::nbd::Failure;

@@ -24,8 +24,8 @@ use uuid::Uuid;
 
 use self::state::State;
 use super::bitmap_file::{
-    DiskReplicaState, Header, PAGE_BITS, PAGE_BYTES, decode_bits, decode_header, encode_file,
-    encode_header, full, open, put_page, replace_file,
+    DiskReplicaState, Header, PAGE_BITS, PAGE_BYTES, chunk_bytes, chunks, decode_bits,
+    decode_header, encode_file, encode_header, full, open, put_page, replace_file,
 };
 use super::dirty_set::DirtySet;
 use super::history_file::History;
@@ -33,11 +33,6 @@ use super::lineage::new_lineage;
 use super::sample::{Entry, Sampler};
 use super::sync_points::PointExchange;
 use crate::disk::backend::identity::StorageIdentity;
-
-/// Minimum chunk size. A large disk uses larger chunks to stay within the maximum chunk count.
-const CHUNK_BYTES: u64 = 64 << 10;
-/// Maximum number of chunks. The bitmap must fit in one frame.
-pub const CHUNKS_MAX: u64 = 1 << 22;
 
 /// An I/O error on the bitmap file.
 #[derive(Debug, thiserror::Error)]
@@ -149,7 +144,7 @@ impl Bitmap {
             has_content: contents != Contents::Blank,
             ..Header::new(bytes, copy, known)
         };
-        let written = replace_file(path, &encode_file(header, &marks, &history));
+        let written = replace_file(path, &encode_file(header, &marks, &history.encode()));
         written
             .and_then(|()| open(path))
             .map(|file| Self::of(path, file, known, header, marks, history))
@@ -528,16 +523,6 @@ pub(super) fn of_path(path: &Path, source: io::Error) -> BitmapError {
         path: path.to_owned(),
         source,
     }
-}
-
-/// The chunk size for a disk of size `bytes`. It is a power of two.
-pub fn chunk_bytes(bytes: u64) -> u64 {
-    let least = bytes.div_ceil(CHUNKS_MAX).next_power_of_two();
-    least.max(CHUNK_BYTES)
-}
-
-pub(super) fn chunks(bytes: u64) -> usize {
-    usize::try_from(bytes.div_ceil(chunk_bytes(bytes))).expect("the chunk count is bounded")
 }
 
 #[cfg(test)]

@@ -20,9 +20,6 @@ use fixedbitset::FixedBitSet;
 use uuid::Uuid;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::bitmap::chunks;
-use super::history_file::History;
-use super::sync_points::SyncPoints;
 use crate::disk::backend::identity::StorageIdentity;
 
 const MAGIC: [u8; 8] = *b"KEMARIbm";
@@ -35,6 +32,10 @@ const RESTORED: &str = "KEMARI restored ";
 const UNRECORDED_RESTORE_POINT: u64 = 1 << 48;
 pub(super) const PAGE_BYTES: usize = 4096;
 pub(super) const PAGE_BITS: usize = PAGE_BYTES * 8;
+/// Minimum chunk size. A large disk uses larger chunks to stay within the maximum chunk count.
+pub(super) const CHUNK_BYTES: u64 = 64 << 10;
+/// Maximum number of chunks. The bitmap must fit in one frame.
+pub const CHUNKS_MAX: u64 = 1 << 22;
 
 /// The identity and state of a disk replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -128,24 +129,7 @@ impl Record {
         }
     }
 
-    /// Reads `file` from its start. A file that lacks some of its bits is corrupt.
-    pub(super) fn with_history(file: &File) -> io::Result<(Self, History)> {
-        let mut page = Vec::new();
-        file.take(PAGE_BYTES as u64).read_to_end(&mut page)?;
-        let record = Self::decode(&page).unwrap_or(Self::Nothing);
-        let mut history = History::default();
-        match &record {
-            Self::Bitmap(header) if file.metadata()?.len() < history_offset(header.bytes) => {
-                return Ok((Self::Nothing, history));
-            }
-            Self::Bitmap(header) => history = History::read(file, header)?,
-            Self::Restored { point, .. } => history.points = SyncPoints::at(*point),
-            Self::Invalidated | Self::Nothing => {}
-        }
-        Ok((record, history))
-    }
-
-    fn decode(page: &[u8]) -> Option<Self> {
+    pub(super) fn decode(page: &[u8]) -> Option<Self> {
         if page == INVALIDATED {
             return Some(Self::Invalidated);
         }
@@ -220,12 +204,12 @@ pub(super) fn replace_file(path: &Path, contents: &[u8]) -> io::Result<()> {
 }
 
 /// The contents of a whole bitmap file.
-pub(super) fn encode_file(header: Header, marks: &FixedBitSet, history: &History) -> Vec<u8> {
+pub(super) fn encode_file(header: Header, marks: &FixedBitSet, history: &[u8]) -> Vec<u8> {
     let mut contents = encode_header(header).to_vec();
     for page in 0..marks.len().div_ceil(PAGE_BITS) {
         contents.extend(page_of(marks, page));
     }
-    contents.extend(history.encode());
+    contents.extend(history);
     contents
 }
 
@@ -263,6 +247,16 @@ pub(super) fn decode_header(page: &[u8; PAGE_BYTES]) -> Option<Header> {
         has_content: page[14] != 0,
     };
     (encode_header(header) == *page).then_some(header)
+}
+
+/// The chunk size for a disk of size `bytes`. It is a power of two.
+pub fn chunk_bytes(bytes: u64) -> u64 {
+    let least = bytes.div_ceil(CHUNKS_MAX).next_power_of_two();
+    least.max(CHUNK_BYTES)
+}
+
+pub(super) fn chunks(bytes: u64) -> usize {
+    usize::try_from(bytes.div_ceil(chunk_bytes(bytes))).expect("the chunk count is bounded")
 }
 
 /// The position of the history in the file of a disk with `bytes`.

@@ -9,12 +9,12 @@
 //! sectors, because that release does not maintain them.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::bitmap_file::{Header, history_offset};
+use super::bitmap_file::{Header, PAGE_BYTES, Record, history_offset};
 use super::boots::Boots;
 use super::lineage::lineage_of;
 use super::sample::{BLOCK_BYTES, ENTRIES_MAX, Entry};
@@ -75,6 +75,23 @@ impl History {
         bytes.extend(encode_sample(&self.sample));
         bytes
     }
+}
+
+/// Reads `file` from its start, without its bits. A file that lacks some of them is corrupt.
+pub(super) fn read_with_history(file: &File) -> io::Result<(Record, History)> {
+    let mut page = Vec::new();
+    file.take(PAGE_BYTES as u64).read_to_end(&mut page)?;
+    let record = Record::decode(&page).unwrap_or(Record::Nothing);
+    let mut history = History::default();
+    match &record {
+        Record::Bitmap(header) if file.metadata()?.len() < history_offset(header.bytes) => {
+            return Ok((Record::Nothing, history));
+        }
+        Record::Bitmap(header) => history = History::read(file, header)?,
+        Record::Restored { point, .. } => history.points = SyncPoints::at(*point),
+        Record::Invalidated | Record::Nothing => {}
+    }
+    Ok((record, history))
 }
 
 /// Pads `bytes`, and appends their checksum.

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::bitmap::{BitmapError, of_path};
 use super::bitmap_file::{INVALIDATED, Record, encode_restored, replace_file};
-use super::history_file::History;
+use super::history_file::{History, read_with_history};
 use super::lineage::lineage_of;
 use crate::sys::durable_file;
 
@@ -102,7 +102,7 @@ pub(super) fn read_records(path: &Path) -> io::Result<(Record, History)> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             (Record::Nothing, History::default())
         }
-        file => Record::with_history(&file?)?,
+        file => read_with_history(&file?)?,
     };
     if let Ok(text) = fs::read_to_string(lineage_file(path)) {
         history.standing.used_lineage = u64::from_str_radix(&text, 16).ok();

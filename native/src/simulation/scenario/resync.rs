@@ -82,7 +82,8 @@ impl Scenario {
     }
 }
 
-/// Whether a spare node gets the replica after a partition. `None` if the partition has outlasted the wait for the base.
+/// Whether a spare node gets the replica after a partition. `None` if the partition has outlasted the wait for the base, or
+/// if the primary still waits for its next attempt.
 fn is_spare_chosen(seed: u64) -> Option<bool> {
     let mut scenario = fault_free(seed);
     let secondary = |scenario: &Scenario| {
@@ -100,7 +101,8 @@ fn is_spare_chosen(seed: u64) -> Option<bool> {
     }
     (scenario.reconnect_until(State::Syncing)).expect("no violation");
     let is_short = scenario.world.elapsed() < began + BASE_HOLDER_WAIT;
-    is_short.then(|| secondary(&scenario) != holder)
+    let chosen = secondary(&scenario)?;
+    is_short.then_some(Some(chosen) != holder)
 }
 
 #[test]

@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 
 use fixedbitset::FixedBitSet;
 
-use super::{Bitmap, BitmapError, chunk_bytes, chunks, encode_bits, of_path};
-use crate::disk::replication::bitmap_file::{Header, encode_file};
+use super::{Bitmap, BitmapError, encode_bits, of_path};
+use crate::disk::replication::bitmap_file::{Header, chunk_bytes, chunks, encode_file};
 use crate::sys::durable_file;
 
 impl Bitmap {
@@ -43,7 +43,7 @@ impl Bitmap {
         let durable = self.lock().durable.clone();
         let durable = grid.bits(&durable);
         let next = Header { bytes, ..*header };
-        let contents = encode_file(next, &durable, &self.history_within(bytes));
+        let contents = encode_file(next, &durable, &self.history_within(bytes).encode());
         let file = durable_file::rename_into_place(&self.path, &contents);
         let file = file.map_err(|source| of_path(&self.path, source))?;
         if let Err(error) = durable_file::sync_folder_of(&self.path) {

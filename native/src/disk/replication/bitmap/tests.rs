@@ -4,6 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::disk::PreviousState;
+use crate::disk::replication::bitmap_file::{CHUNK_BYTES, CHUNKS_MAX};
 use crate::sys::page_cache::unwritten_pages;
 
 const CHUNKS: usize = 3 * PAGE_BITS - 7;
