@@ -31,16 +31,26 @@ ${setting}'`;
 }
 
 test.each([
-  ['the standby link', '', '{}', 1],
-  ['the link with the lowest priority', 'totem.interface.1.knet_link_priority (u8) = 5', '{}', 0],
-  ['the link of the running peer', '', '{"port":7903,"link":0}', 0],
-])('without a sync address, start uses %s', async (_, setting, report, link) => {
+  ['the standby link', '', 1],
+  ['the link with the lowest priority', 'totem.interface.1.knet_link_priority (u8) = 5', 0],
+])('without a sync address, start uses %s', async (_, setting, link) => {
   const host = await hostWithTwoLinks(setting);
-  await host.setAttribute('kemari-endpoint-vm1', 'n2', report);
+  await host.setAttribute('kemari-endpoint-vm1', 'n2', '{}');
   expect(await host.run('start', DEFAULTS)).toMatchObject({ code: 0 });
   expect(JSON.parse(await readFile(host.paths.spec, 'utf8'))).toMatchObject({
     listen: { address: `10.0.${link}.1`, port: 7903 },
     peers: [{ node: 'n2', address: `10.0.${link}.2`, port: 7903 }],
+  });
+});
+
+test('an instance dials a running peer on its link, and then listens on the standby link', async () => {
+  const host = await hostWithTwoLinks();
+  await host.setAttribute('kemari-endpoint-vm1', 'n2', '{"port":7903,"link":0}');
+  expect(await host.run('start', DEFAULTS)).toMatchObject({ code: 0 });
+  expect(await host.run('reload-agent', DEFAULTS)).toMatchObject({ code: 0 });
+  expect(await readSpec(host.paths)).toMatchObject({
+    listen: { address: '10.0.1.1', port: 7903 },
+    peers: [{ node: 'n2', address: '10.0.0.2', port: 7903 }],
   });
 });
 
