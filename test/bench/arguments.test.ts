@@ -6,6 +6,7 @@ import { UsageError, parseArguments } from './arguments.js';
 import { DENSITY } from './density/measure.js';
 import { HEAVY } from './heavy/run.js';
 import { KVM } from './kvm/measure.js';
+import { LARGE, PARTS as LARGE_PARTS } from './large/selection.js';
 import { MACHINES } from './machines/run.js';
 import { NAMES } from './measures/all.js';
 import { OUTAGE } from './outage/run.js';
@@ -23,6 +24,7 @@ const MEASURES = {
   density: DENSITY.map(({ name }) => name),
   heavy: HEAVY,
   kvm: KVM.map(({ name }) => name),
+  large: LARGE,
   machines: MACHINES.map(({ name }) => name),
   outage: OUTAGE,
   site: SITE.map(({ name }) => name),
@@ -77,6 +79,7 @@ describe('benchmark arguments', () => {
     [['--kvm', '--only', 'echo'], /--only needs one of: kvm-replies, kvm-writes/],
     [['--density', '--only', 'echo'], /--only needs one of: density-idle, density-2, density-4/],
     [['--versus', '--only', 'echo'], /--only needs one of: versus-echo, versus-differing, .*colo/],
+    [['--large', '--only', 'echo'], /--only needs one of: large-256mib, .*kvm-strategy/],
     [['--versus', '--sync-mode', 'event'], /--versus cannot be combined with --sync-mode/],
     [['--agent', '--sync-mode', 'event'], /--agent cannot be combined with --sync-mode/],
     [['--outage', '--skip', 'echo'], /--skip needs one of: outage-secondary/],
@@ -90,7 +93,8 @@ describe('benchmark arguments', () => {
 });
 
 test('benchmark names are unique, and every metric refers to one', () => {
-  const names = Object.values(MEASURES).flat();
+  // --heavy and --large share the names of their columns.
+  const names = Object.values({ ...MEASURES, large: LARGE_PARTS }).flat();
   expect(new Set(names).size).toBe(names.length);
   for (const { name, measure } of FIELDS) expect([name, names.includes(measure)]).toEqual([name, true]);
 });

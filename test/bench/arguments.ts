@@ -1,4 +1,4 @@
-// The command line: npm run bench [-- --agent|--bulk|--cluster|--density|--heavy|--kvm|--machines|--outage|--site|--versus|--xen] [--quick] [--json] [--only NAME]... [--rounds COUNT] [--sync-mode MODE]
+// The command line: npm run bench [-- --agent|--bulk|--cluster|--density|--heavy|--kvm|--large|--machines|--outage|--site|--versus|--xen] [--quick] [--json] [--only NAME]... [--rounds COUNT] [--sync-mode MODE]
 // With --outage also: [--skip NAME]... [--pacemaker 2.1|3.0]
 import { FULL, QUICK, QUICK_VERSUS, type Settings } from './settings.js';
 
@@ -6,7 +6,7 @@ export const SYNC_MODES = ['event', 'interval', 'adaptive'] as const;
 export type SyncMode = (typeof SYNC_MODES)[number];
 const PACEMAKER_VERSIONS = ['2.1', '3.0'];
 
-/** Selects protection overhead, agent overhead, bulk I/O, failover time, many VMs, busy guests, KVM event counts, the pause by machine, the effect of tuning, the conditions of a real site, the comparison with peers or the pause on Xen. */
+/** Selects protection overhead, agent overhead, bulk I/O, failover time, many VMs, busy guests, KVM event counts, large guests, the pause by machine, the effect of tuning, the conditions of a real site, the comparison with peers or the pause on Xen. */
 export type Subject =
   | 'engine'
   | 'agent'
@@ -15,6 +15,7 @@ export type Subject =
   | 'density'
   | 'heavy'
   | 'kvm'
+  | 'large'
   | 'machines'
   | 'outage'
   | 'site'
@@ -37,7 +38,7 @@ export interface Arguments {
 }
 
 export const USAGE =
-  'usage: npm run bench [-- --quick] [--json] [--only NAME]... [--rounds COUNT] [--skip NAME]... [--pacemaker VERSION] [--sync-mode MODE] [--agent|--bulk|--cluster|--density|--heavy|--kvm|--machines|--outage|--site|--versus|--xen]';
+  'usage: npm run bench [-- --quick] [--json] [--only NAME]... [--rounds COUNT] [--skip NAME]... [--pacemaker VERSION] [--sync-mode MODE] [--agent|--bulk|--cluster|--density|--heavy|--kvm|--large|--machines|--outage|--site|--versus|--xen]';
 
 export class UsageError extends Error {}
 
@@ -78,6 +79,7 @@ export function parseArguments(
     else if (word === '--density') subject = 'density';
     else if (word === '--heavy') subject = 'heavy';
     else if (word === '--kvm') subject = 'kvm';
+    else if (word === '--large') subject = 'large';
     else if (word === '--machines') subject = 'machines';
     else if (word === '--outage') subject = 'outage';
     else if (word === '--site') subject = 'site';
@@ -102,7 +104,7 @@ export function parseArguments(
   }
   const skipped = skip.map((name) => oneOf('--skip', name, measures[subject]));
   const names = only.map((name) => oneOf('--only', name, measures[subject]));
-  const short = ['bulk', 'heavy', 'versus'].includes(subject) ? QUICK_VERSUS : QUICK;
+  const short = ['bulk', 'heavy', 'large', 'versus'].includes(subject) ? QUICK_VERSUS : QUICK;
   const settings = { ...(quick ? short : FULL), ...(rounds !== undefined && { rounds }) };
   return {
     settings,

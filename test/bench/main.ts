@@ -8,6 +8,7 @@
 // npm run bench -- --versus [--quick] [--json] [--only NAME]: comparison with COLO and VirtualDomain.
 // npm run bench -- --density [--quick] [--json] [--only NAME]: the cost of idle VMs, and concurrent initial syncs.
 // npm run bench -- --heavy [--quick] [--json] [--only NAME]: guests that write to gigabytes of memory.
+// npm run bench -- --large [--quick] [--json] [--only NAME]: guests that write a few pages all over a large memory.
 // npm run bench -- --site [--quick] [--json] [--only NAME]: slow and sparse disks, large guests and a distant secondary.
 // npm run bench -- --xen [--quick] [--json] [--only NAME]: the checkpoint pause on Xen, compared with xl remus.
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
@@ -33,6 +34,9 @@ import { HEAVY, measureHeavy } from './heavy/run.js';
 import { costsTable, workTable } from './heavy/table.js';
 import { KVM } from './kvm/measure.js';
 import { measureKvm, rerunInHostVm } from './kvm/run.js';
+import { measureLarge } from './large/run.js';
+import { LARGE } from './large/selection.js';
+import { largeTable } from './large/table.js';
 import { MACHINES, measureMachines } from './machines/run.js';
 import { machinesTable } from './machines/table.js';
 import { NAMES } from './measures/all.js';
@@ -59,6 +63,7 @@ const MEASURES: Readonly<Record<Subject, readonly string[]>> = {
   density: DENSITY.map(({ name }) => name),
   heavy: HEAVY,
   kvm: KVM.map(({ name }) => name),
+  large: LARGE,
   machines: MACHINES.map(({ name }) => name),
   outage: OUTAGE,
   site: SITE.map(({ name }) => name),
@@ -119,7 +124,8 @@ async function warnWhenBusy(): Promise<void> {
 }
 
 async function report({ results, failures }: Run): Promise<void> {
-  const { rows, pauses, checkpoints, comparisons, heavy, bulk, machines, figures, reasons, accel } = results;
+  const { rows, pauses, checkpoints, comparisons, heavy, large, bulk, machines } = results;
+  const { figures, reasons, accel } = results;
   // Metrics of other subjects appear only in the JSON, as not measured.
   const verdicts = evaluate(figures).filter(({ field }) =>
     measuresOf(field).some((name) => MEASURES[wanted.subject].includes(name)),
@@ -147,6 +153,7 @@ async function report({ results, failures }: Run): Promise<void> {
   section('Cost per replicated page', costs, () => costsTable(costs));
   const work = heavy.filter(({ work, error }) => work ?? error);
   section('Heavy loads: median (min - max)', work, () => workTable(work));
+  section('Large guests: median (min - max)', large, () => largeTable(large));
   reporter.title('Results and targets');
   console.log(targetsTable(verdicts));
   const accelerator = `${accel ?? 'none'}${isInHostVm() ? ' (nested in the host VM)' : ''}`;
@@ -179,6 +186,7 @@ async function report({ results, failures }: Run): Promise<void> {
     checkpoints,
     comparisons,
     heavy,
+    large,
     bulk,
     machines,
   };
@@ -203,6 +211,7 @@ async function measure(): Promise<Run> {
   place = testbed;
   if (wanted.subject === 'bulk') return await measureBulk(testbed, wanted, reporter);
   if (wanted.subject === 'heavy') return await measureHeavy(testbed, wanted, reporter);
+  if (wanted.subject === 'large') return await measureLarge(testbed, wanted, reporter);
   if (wanted.subject === 'machines') return await measureMachines(testbed, wanted, reporter);
   if (wanted.subject === 'site') return await measureSite(testbed, wanted, reporter);
   if (wanted.subject === 'versus') return await measureVersus(testbed, wanted, reporter);

@@ -98,5 +98,5 @@ export const QUICK: Settings = {
   outage_ten_vms_rounds: 2,
 };
 
-/** `--versus`, `--heavy` and `--bulk` have many contenders, so they take fewer rounds. These are longer, because a reply can take 0.1 s. */
+/** `--versus`, `--heavy`, `--large` and `--bulk` have many contenders, so they take fewer rounds. These are longer, because a reply can take 0.1 s. */
 export const QUICK_VERSUS: Settings = { ...QUICK, rounds: 3, measured_ms: 1000 };

@@ -1,6 +1,7 @@
 // What run.sh installs and builds before each npm script.
 import { select as selectBulk } from '../bench/bulk/selection.js';
 import { select } from '../bench/heavy/selection.js';
+import { select as selectLarge } from '../bench/large/selection.js';
 import { hasKvm } from '../host-vm/host-vm.js';
 import { hostVmKernel } from './select.js';
 import { CLUSTER, NBD_CLIENTS, QUORUM_DEVICE, type Suite } from './suites.js';
@@ -62,9 +63,13 @@ export function suiteNeeds(suites: readonly Suite[]): Needs {
   );
 }
 
+function onlyOf(args: readonly string[]): string[] {
+  return args.filter((_, index) => args[index - 1] === '--only');
+}
+
 /** Prepares only the selected parts, because the real programs and the tracker's benchmark take minutes to build. */
 function heavyNeeds(args: readonly string[]): Needs {
-  const only = args.filter((_, index) => args[index - 1] === '--only');
+  const only = onlyOf(args);
   const { parts, withColo } = select({ only, quick: args.includes('--quick') });
   const of = (part: string, ...needs: string[]) => (parts.some((name) => name.startsWith(part)) ? needs : []);
   // The largest guest has 2.5 GiB. Kemari needs two copies, and COLO needs three beside Kemari's primary.
@@ -81,8 +86,13 @@ function heavyNeeds(args: readonly string[]): Needs {
   );
 }
 
+function largeNeeds(args: readonly string[]): Needs {
+  const { parts } = selectLarge({ only: onlyOf(args), quick: args.includes('--quick') });
+  return withGuests([], ['build'], parts.length > 0 ? 18_500 : 0);
+}
+
 function bulkNeeds(args: readonly string[]): Needs {
-  const only = args.filter((_, index) => args[index - 1] === '--only');
+  const only = onlyOf(args);
   const { files, database, isQcow2 } = selectBulk({ only, quick: args.includes('--quick') });
   const packages = [
     'e2fsprogs',
@@ -96,7 +106,7 @@ function bulkNeeds(args: readonly string[]): Needs {
 
 /** Prepares only the selected parts, because Debian 13 and the last release take minutes to build. */
 function machinesNeeds(args: readonly string[]): Needs {
-  const only = args.filter((_, index) => args[index - 1] === '--only');
+  const only = onlyOf(args);
   const of = (suffix: string, need: string): string[] =>
     only.length === 0 || only.some((name) => name.endsWith(suffix)) ? [need] : [];
   return withGuests(of('-debian-13', 'debootstrap'), [
@@ -155,6 +165,7 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
           : withGuests([...bootstrap, ...QUORUM_DEVICE], ['build', 'guest-disk'], 7000);
       }
       if (args.includes('--heavy')) return heavyNeeds(args);
+      if (args.includes('--large')) return largeNeeds(args);
       if (args.includes('--machines')) return machinesNeeds(args);
       if (args.includes('--bulk')) return bulkNeeds(args);
       // A protected Debian guest of 1 GiB, its replica, and an unprotected guest.

@@ -1,9 +1,6 @@
-// Runs the loads of a guest unprotected, under COLO and under Kemari. The columns run in turn, which saves memory.
-import { messagesOf, type BenchmarkRunner } from '../runner.js';
-import type { Settings } from '../settings.js';
-import { addressOf, macOf } from '../testbed/machine.js';
-import { guestIsUp, type Pair } from '../testbed/pair.js';
-import { PlainGuest } from '../testbed/plain-guest.js';
+// Runs the loads of a guest unprotected, under COLO and under Kemari.
+import { messagesOf } from '../runner.js';
+import type { Pair } from '../testbed/pair.js';
 import type { Testbed } from '../testbed/testbed.js';
 import { ColoGuest } from '../versus/colo.js';
 import { shapeSyncLink, unshapeSyncLink } from '../versus/sync-link.js';
@@ -12,6 +9,7 @@ import type { HeavyGuest, Load } from './guests.js';
 import type { Work } from './outcome.js';
 import type { Program } from './programs.js';
 import type { Strategy } from './selection.js';
+import { withUnprotected, type Stage } from './turns.js';
 import { WARM_UP_MS, calibrate, measureWork, replyTimes_ms } from './work.js';
 
 /** A checkpoint of COLO can take seconds. */
@@ -23,15 +21,16 @@ interface Calibrated {
 }
 export type CalibratedLoad = Load & Calibrated;
 
-export interface Context extends HeavyGuest {
-  readonly testbed: Testbed;
-  readonly settings: Settings;
-  readonly runner: BenchmarkRunner;
+export interface Context extends HeavyGuest, Stage {
   /** The programs that this run has calibrated. */
   readonly calibrated: Map<Program, Calibrated>;
 }
 
-async function onLink<T>(testbed: Testbed, { hasSlowLink }: Load, measure: () => Promise<T>): Promise<T> {
+export async function onLink<T>(
+  testbed: Testbed,
+  { hasSlowLink }: Pick<Load, 'hasSlowLink'>,
+  measure: () => Promise<T>,
+): Promise<T> {
   if (!hasSlowLink) return measure();
   await shapeSyncLink(testbed);
   return measure().finally(() => unshapeSyncLink(testbed));
@@ -39,31 +38,23 @@ async function onLink<T>(testbed: Testbed, { hasSlowLink }: Load, measure: () =>
 
 /** @param like the process id of the QEMU whose command line the guest uses */
 export async function runUnprotected(context: Context, like: number): Promise<CalibratedLoad[]> {
-  const { testbed, settings, machine, calibrated } = context;
-  const [address, mac] = [addressOf(machine.number + 1), macOf(machine.number + 1)];
-  const guest = { testbed, address };
-  const loads: CalibratedLoad[] = [];
-  let plain: PlainGuest | undefined;
-  const measure = async (program: Program): Promise<Calibrated> => {
-    if (!plain) {
-      plain = await PlainGuest.start(testbed, { name: `p${machine.name}`, host: 'n1', like, address, mac });
-      await guestIsUp(testbed, address);
-      await context.prepare(guest);
-    }
-    const steps = await calibrate(guest, settings, program);
-    return { steps, unprotected: (await measureWork(guest, settings, { program, steps })).work };
-  };
-  try {
-    for (const load of context.loads) {
-      const found = calibrated.get(load.program) ?? (await measure(load.program));
-      calibrated.set(load.program, found);
-      context.runner.results.heavy.push({ part: load.part, column: 'unprotected', work: found.unprotected });
-      loads.push({ ...load, ...found });
-    }
-    return loads;
-  } finally {
-    await plain?.end();
+  const { settings, loads, calibrated, runner } = context;
+  const unknown = new Set(loads.map(({ program }) => program).filter((program) => !calibrated.has(program)));
+  if (unknown.size > 0) {
+    await withUnprotected(context, like, async (guest) => {
+      for (const program of unknown) {
+        const steps = await calibrate(guest, settings, program);
+        const { work } = await measureWork(guest, settings, { program, steps });
+        calibrated.set(program, { steps, unprotected: work });
+      }
+    });
   }
+  return loads.flatMap((load) => {
+    const found = calibrated.get(load.program);
+    if (!found) return [];
+    runner.results.heavy.push({ part: load.part, column: 'unprotected', work: found.unprotected });
+    return [{ ...load, ...found }];
+  });
 }
 
 /** A failure of COLO is a result. COLO then starts again for the next load. */

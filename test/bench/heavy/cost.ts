@@ -24,6 +24,10 @@ export function total_us(threads: readonly ThreadTime[]): number {
   return sum(threads.map(({ us }) => us));
 }
 
+export function assertProtected({ state }: Window['status']): void {
+  if (state !== 'protected') throw new Error(`the guest is ${state} after the load, not protected`);
+}
+
 /** @throws if the guest is not protected after `load` */
 export async function costDuring<T>(
   testbed: Testbed,
@@ -39,8 +43,7 @@ export async function costDuring<T>(
     async () => [await sample(testbed, pids), await load(), await sample(testbed, pids)] as const,
   );
   const { pages, bytes, seconds, status } = window;
-  if (status.state !== 'protected')
-    throw new Error(`the guest is ${status.state} after the load, not protected`);
+  assertProtected(status);
   const threadsOf = (process: number): ThreadTime[] =>
     after
       .filter(({ pid }) => pid === process)

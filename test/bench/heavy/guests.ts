@@ -11,10 +11,13 @@ export interface Load {
   readonly hasSlowLink?: boolean;
 }
 
-export interface HeavyGuest {
+export interface PreparedMachine {
   readonly machine: Machine;
   /** Runs once after the boot, before the guest is protected. */
   readonly prepare: (guest: Guest) => Promise<void>;
+}
+
+export interface HeavyGuest extends PreparedMachine {
   readonly loads: readonly Load[];
   readonly epochs?: readonly {
     readonly part: Part;
@@ -26,7 +29,7 @@ const [SCATTER_MIB, SWEEP_MIB, MIX_MIB] = [2048, 1024, 512];
 const SCATTER = writer(`scatter ${SCATTER_MIB}`);
 const SWEEP = writer(`sweep ${SWEEP_MIB}`);
 
-function withPool(mib: number, machine: Partial<Machine>): Pick<HeavyGuest, 'machine' | 'prepare'> {
+export function withPool(mib: number, machine: Partial<Machine>): PreparedMachine {
   return {
     machine: { ...SMALL, memory_mib: mib + Math.max(mib / 4, SMALL.memory_mib), ...machine },
     prepare: (guest) => fillPool(guest, mib),

@@ -3,54 +3,31 @@ import type { Reporter } from '../../demo/reporter.js';
 import type { Arguments } from '../arguments.js';
 import type { Run } from '../run.js';
 import { BenchmarkRunner } from '../runner.js';
-import type { Machine } from '../testbed/machine.js';
-import { Pair } from '../testbed/pair.js';
 import type { Testbed } from '../testbed/testbed.js';
-import {
-  protect,
-  runColo,
-  runProtected,
-  runUnprotected,
-  type CalibratedLoad,
-  type Context,
-} from './columns.js';
+import { protect, runColo, runProtected, runUnprotected, type Context } from './columns.js';
 import { GUESTS } from './guests.js';
 import { recordFigures } from './outcome.js';
-import { COLUMNS, PARTS, select, type Part, type Selection, type Strategy } from './selection.js';
+import { COLUMNS, PARTS, select, type Part, type Selection } from './selection.js';
 import { TRACKERS, measureTracker } from './tracker.js';
+import { runInTurn, stepOf } from './turns.js';
 
 export const HEAVY: readonly string[] = [...PARTS, ...COLUMNS];
 
-function withStrategy(machine: Machine, strategy: Strategy): Machine {
-  if (strategy === 'default-strategy') return machine;
-  const environment = [...(machine.environment ?? []), 'KEMARI_TRACKER_STRATEGY=kvm'];
-  return { ...machine, name: `k${machine.name}`, number: machine.number + 2, environment };
-}
-
 async function measureGuest(context: Context, { strategies, withColo }: Selection): Promise<void> {
-  const { testbed, machine, runner, epochs = [] } = context;
-  const parts = [...context.loads, ...epochs].map(({ part }) => ({ name: part }));
+  const parts = [...context.loads, ...(context.epochs ?? [])].map(({ part }) => part);
   if (parts.length === 0) return;
-  const step = <T>(title: string, work: () => Promise<T>) =>
-    runner.setUp(`${machine.name} guest: ${title}`, parts, work);
-  let loads: CalibratedLoad[] | undefined;
-  for (const column of strategies) {
-    const pair = await step(`boot, ${column}`, () => Pair.boot(testbed, withStrategy(machine, column)));
-    if (!pair) return;
-    try {
-      if (!loads) {
-        const { accel, qemu_pid } = await pair.primary.status();
-        runner.results.accel = accel;
-        loads = await step('calibrate and measure unprotected', () => runUnprotected(context, qemu_pid ?? 0));
-        if (!loads) return;
-        if (withColo) await runColo(context, qemu_pid ?? 0, loads);
-      }
+  const step = stepOf(context, parts);
+  await runInTurn(context, step, strategies, {
+    reference: async (like) => {
+      const loads = await step('calibrate and measure unprotected', () => runUnprotected(context, like));
+      if (loads && withColo) await runColo(context, like, loads);
+      return loads;
+    },
+    column: async (pair, column, loads) => {
       const quiet_ms = await step('fill and protect', () => protect(context, pair, column));
       if (quiet_ms !== undefined) await runProtected(context, { pair, column, quiet_ms }, loads);
-    } finally {
-      await step('stop', () => pair.end());
-    }
-  }
+    },
+  });
 }
 
 export async function measureHeavy(testbed: Testbed, wanted: Arguments, reporter: Reporter): Promise<Run> {

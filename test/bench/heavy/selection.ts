@@ -27,15 +27,21 @@ export interface Selection {
   readonly withColo: boolean;
 }
 
+/** Returns those of `names` that `--only` names, or `otherwise` if it names none of them. */
+export function named<T extends string>(
+  only: readonly string[],
+  names: readonly T[],
+  otherwise = names,
+): readonly T[] {
+  const some = names.filter((name) => only.includes(name));
+  return some.length > 0 ? some : otherwise;
+}
+
 /** A quick run omits COLO and the long parts, unless `--only` names them. */
 export function select({ only, quick }: Pick<Arguments, 'only' | 'quick'>): Selection {
-  const named = <T extends string>(names: readonly T[], otherwise = names): readonly T[] => {
-    const some = names.filter((name) => only.includes(name));
-    return some.length > 0 ? some : otherwise;
-  };
   return {
-    parts: named(PARTS, quick ? QUICK_PARTS : PARTS),
-    strategies: named(STRATEGIES),
-    withColo: named(COLUMNS, quick ? STRATEGIES : COLUMNS).includes('qemu-colo'),
+    parts: named(only, PARTS, quick ? QUICK_PARTS : PARTS),
+    strategies: named(only, STRATEGIES),
+    withColo: named(only, COLUMNS, quick ? STRATEGIES : COLUMNS).includes('qemu-colo'),
   };
 }

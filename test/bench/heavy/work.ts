@@ -66,13 +66,18 @@ export async function measureWork<T>(
 }
 
 /** Returns the steps that give the wanted rate, or 0 if the guest is too slow for it. */
-export async function calibrate(guest: Guest, settings: Settings, program: Program): Promise<number> {
+export async function calibrate(
+  guest: Guest,
+  settings: Settings,
+  program: Program,
+  pages_per_second = PAGES_PER_SECOND,
+): Promise<number> {
   if (!program.isCalibrated) return 0;
   const brief = { ...settings, rounds: 1, measured_ms: settings.measured_ms / 2 };
   const operation_s = async (steps: number): Promise<number> =>
     1 / (await measureWork(guest, brief, { program, steps })).work.per_second.median;
   const base_s = await operation_s(0);
-  const wanted_s = 1 / PAGES_PER_SECOND - base_s;
+  const wanted_s = 1 / pages_per_second - base_s;
   if (wanted_s <= 0) return 0;
   // The time is almost linear in the steps. The lower bound limits the effect of a disturbed probe.
   const corrected = async (steps: number, factor_max: number): Promise<number> =>

@@ -2,6 +2,7 @@
 import { BULK_FIELDS, BULK_FIELD_NAMES } from '../bulk/fields.js';
 import { DENSITY_FIELDS, DENSITY_FIELD_NAMES } from '../density/fields.js';
 import { HEAVY_FIELDS, HEAVY_FIELD_NAMES } from '../heavy/fields.js';
+import { LARGE_FIELDS, LARGE_FIELD_NAMES } from '../large/fields.js';
 import { MACHINES_FIELDS, MACHINES_FIELD_NAMES } from '../machines/fields.js';
 import { OUTAGE_FIELDS, OUTAGE_FIELD_NAMES } from '../outage/fields.js';
 import { SITE_FIELDS, SITE_FIELD_NAMES } from '../site/fields.js';
@@ -86,6 +87,7 @@ export const FIELD_NAMES = [
   ...BULK_FIELD_NAMES,
   ...DENSITY_FIELD_NAMES,
   ...HEAVY_FIELD_NAMES,
+  ...LARGE_FIELD_NAMES,
   ...MACHINES_FIELD_NAMES,
   ...OUTAGE_FIELD_NAMES,
   ...SITE_FIELD_NAMES,
@@ -354,6 +356,7 @@ export const FIELDS: readonly Field[] = [
   ...BULK_FIELDS,
   ...DENSITY_FIELDS,
   ...HEAVY_FIELDS,
+  ...LARGE_FIELDS,
   ...MACHINES_FIELDS,
   ...OUTAGE_FIELDS,
   ...SITE_FIELDS,

@@ -12,8 +12,11 @@
 #include "pool.h"
 
 enum { PORT = 7000, WRITERS_MAX = 64, PAGE_WORDS = PAGE_BYTES / 8, LINE_WORDS = 8, MIB_PAGES = 256, HOT_PAGES = 256 };
-enum command { POOL, SCATTER, SWEEP, MIX, TOUCH, WRITTEN, REST, VERIFY, COMMANDS };
-static const char *const names[COMMANDS] = { "pool", "scatter", "sweep", "mix", "touch", "written", "rest", "verify" };
+enum { SKEW_PERIOD = 10, SKEW_PARTS = 32 };
+enum command { POOL, SCATTER, SKEW, SWEEP, MIX, TOUCH, WRITTEN, REST, VERIFY, COMMANDS };
+static const char *const names[COMMANDS] = {
+	"pool", "scatter", "skew", "sweep", "mix", "touch", "written", "rest", "verify"
+};
 
 /* Each writer has its own pages and its own part of the checksum, so writers need no lock. */
 static struct writer {
@@ -68,6 +71,16 @@ __attribute__((optimize("no-tree-vectorize"))) static void change_page(struct wr
 	w->checksum += weighted(sum, page);
 }
 
+/* Returns the number of pages among which a scattered write chooses. */
+static inline size_t reach(const struct writer *w, long count)
+{
+	if (pattern == MIX && count % 3 == 2 && w->pages > HOT_PAGES)
+		return HOT_PAGES;
+	if (pattern == SKEW && count % SKEW_PERIOD != 0 && w->pages > SKEW_PARTS)
+		return w->pages / SKEW_PARTS;
+	return w->pages;
+}
+
 static void *write_until_stopped(void *writer)
 {
 	struct writer *w = writer;
@@ -76,7 +89,6 @@ static void *write_until_stopped(void *writer)
 	sched_setscheduler(0, SCHED_IDLE, &(struct sched_param){ 0 });
 	for (long count = w->written; !stopping; atomic_store_explicit(&w->written, ++count, memory_order_relaxed)) {
 		int is_swept = pattern == SWEEP || (pattern == MIX && count % 3 == 1);
-		int is_hot = pattern == MIX && count % 3 == 2 && w->pages > HOT_PAGES;
 		uint64_t random = w->random;
 
 		for (long left = steps; left > 0; left--)
@@ -85,7 +97,7 @@ static void *write_until_stopped(void *writer)
 		if (is_swept)
 			change_page(w, w->first_page + w->swept++ % w->pages);
 		else
-			change_word(w, w->first_page + next(&w->random) % (is_hot ? HOT_PAGES : w->pages));
+			change_word(w, w->first_page + next(&w->random) % reach(w, count));
 	}
 	return NULL;
 }

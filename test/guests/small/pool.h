@@ -6,6 +6,7 @@
  *
  * "pool MIB"           allocates and fills the pool, unless it has that size already; replies with MIB
  * "scatter MIB STEPS"  starts a load that changes 8 bytes in random pages
+ * "skew MIB STEPS"     starts the same load, but nine of ten writes stay within the first 1/32 of a thread's pages
  * "sweep MIB STEPS"    starts a load that changes each cache line of consecutive pages
  * "mix MIB STEPS"      starts a load that takes turns: a scattered write, a swept page, a write to a hot set
  * "touch MIB PAGES"    changes 8 bytes in each of PAGES distinct, scattered pages before it replies
