@@ -124,7 +124,8 @@ async function setUpStores(
   for (const store of stores) {
     const summary = await prepareStore(store, paths.state_dir, enginePath(env));
     if (store.mode !== 'replicated') continue;
-    replicated[store.name] = { summary, generation: (await new DurableStore(paths).load())?.generation ?? 0 };
+    const generation = (await new DurableStore(paths).load())?.generation ?? 0;
+    replicated[store.name] = { summary: { ...summary, modified_s: 0 }, generation };
   }
   return replicated;
 }

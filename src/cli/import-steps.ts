@@ -129,6 +129,12 @@ export async function nextSteps({
           `Both nodes need swtpm. The first start takes the TPM state from ${vm.tpm.libvirt_directory} on either node.`,
         ]
       : []),
+    ...[vm.nvram?.path, vm.tpm?.libvirt_directory]
+      .filter((store) => store !== undefined)
+      .map(
+        (store) =>
+          `If the node that did not run the VM last has its own copy of ${store}, move that copy away.`,
+      ),
     ...(vm.xen ? leaveXen(vm) : leaveLibvirt(vm, hadTpm)),
     'Then run:',
     `  scp -p ${shellWord(path)} root@OTHER-NODE:${shellWord(path)}`,

@@ -21,7 +21,6 @@ export const STORE_CONTENTS = ['template', 'imported', 'variables', 'boot-entrie
 /** What the nodes compare to choose among their copies of a store. */
 export const storeSummary = v.object({
   contents: v.picklist(STORE_CONTENTS),
-  modified_s: v.pipe(v.number(), v.integer()),
   digest: v.string(),
 });
 export type StoreSummary = v.InferOutput<typeof storeSummary>;
@@ -29,4 +28,4 @@ export type StoreSummary = v.InferOutput<typeof storeSummary>;
 /** One summary for each replicated store. */
 export type StoreSummaries = Readonly<Partial<Record<StoreName, StoreSummary | undefined>>>;
 
-export const TEMPLATE_SUMMARY: StoreSummary = { contents: 'template', modified_s: 0, digest: '0' };
+export const TEMPLATE_SUMMARY: StoreSummary = { contents: 'template', digest: '0' };

@@ -1,14 +1,14 @@
 // Inspects and creates this node's file of a device store.
 import { existsSync } from 'node:fs';
-import { stat, truncate, utimes, writeFile } from 'node:fs/promises';
+import { stat, truncate, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { createDurably, mkdirDurably, removeDurably, syncPath } from '../common/durable-file.js';
+import { createDurably, mkdirDurably, removeDurably } from '../common/durable-file.js';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
 import type { StoreSummary } from '../common/store-summary.js';
 import type { Nvram, Tpm } from '../domain/vm.js';
 import { isDevice, storeBitmap, type DeviceStore } from './device-store.js';
 import { initialNvram, summarizeNvram } from './nvram-file.js';
-import { isBlank, readImage, type StoreImage } from './store-image.js';
+import { isBlank, readImage } from './store-image.js';
 import { initialTpm, isOutdatedImport, summarizeTpm } from './tpm-file.js';
 
 /** Describes this node's copy without changing it. */
@@ -44,7 +44,7 @@ export async function prepareStore(
     const summary = await summarizeStore(store);
     const isOnlyCopy = summary.contents !== 'template' && summary.contents !== 'imported';
     if (image && isOnlyCopy && mode === 'replicated' && !existsSync(bitmap))
-      await createDurably(`${path}.before-kemari`, image.data, 0o600);
+      await createDurably(`${path}.before-kemari`, image, 0o600);
     return summary;
   } catch (error) {
     throw accessError(store, error);
@@ -85,19 +85,13 @@ function accessError({ name, path }: Pick<DeviceStore, 'name' | 'path'>, error: 
   return new AgentError('missing-requirement', message, { cause: error });
 }
 
-async function initialize(
-  path: string,
-  existing: StoreImage | undefined,
-  initial: StoreImage,
-): Promise<void> {
+async function initialize(path: string, existing: Buffer | undefined, initial: Buffer): Promise<void> {
   // The other node may be about to boot from a shared blank file.
-  if (existing?.data.equals(initial.data)) return;
+  if (existing?.equals(initial)) return;
   await mkdirDurably(dirname(path), 0o755);
   // Two nodes may initialize a shared file at once. Neither may replace the inode that the other has seen.
   if (existing) {
-    await truncate(path, initial.data.length);
-    await writeFile(path, initial.data, { flag: 'r+', flush: true });
-  } else if (!(await createDurably(path, initial.data, 0o600))) return;
-  await utimes(path, initial.modified_s, initial.modified_s);
-  await syncPath(path);
+    await truncate(path, initial.length);
+    await writeFile(path, initial, { flag: 'r+', flush: true });
+  } else await createDurably(path, initial, 0o600);
 }

@@ -14,27 +14,19 @@ const UNUSABLE: Record<StoreName, string> = {
   tpm: 'is not a TPM state file: move it away',
 };
 
-export interface StoreImage {
-  readonly data: Buffer;
-  readonly modified_s: number;
-}
-
 /** @returns undefined if the file does not exist */
-export async function readImage(name: StoreName, path: string): Promise<StoreImage | undefined> {
+export async function readImage(name: StoreName, path: string): Promise<Buffer | undefined> {
   const found = await stat(path).catch((error: unknown) => {
     if (systemCodeOf(error) !== 'ENOENT') throw error;
   });
   if (!found) return undefined;
   if (!(found.isFile() || found.isBlockDevice()) || found.size > IMAGE_MAX_BYTES)
     throw new AgentError('missing-requirement', `${path} ${UNUSABLE[name]}`);
-  return {
-    data: await buffer(createReadStream(path, { end: IMAGE_MAX_BYTES })),
-    modified_s: Math.max(Math.floor(found.mtimeMs / 1000), 0),
-  };
+  return await buffer(createReadStream(path, { end: IMAGE_MAX_BYTES }));
 }
 
 /** Empty, zeroed or erased. */
-export function isBlank({ data }: StoreImage): boolean {
+export function isBlank(data: Buffer): boolean {
   return data.every((byte) => byte === 0 || byte === 0xff);
 }
 
@@ -42,9 +34,6 @@ export function digestOf(data: Buffer): string {
   return createHash('sha256').update(data).digest('hex').slice(0, 16);
 }
 
-export function summaryOf(
-  { data, modified_s }: StoreImage,
-  contents: StoreSummary['contents'],
-): StoreSummary {
-  return { contents, modified_s, digest: digestOf(data) };
+export function summaryOf(data: Buffer, contents: StoreSummary['contents']): StoreSummary {
+  return { contents, digest: digestOf(data) };
 }

@@ -1,10 +1,11 @@
 // Returns the TPM state to libvirt.
 import { existsSync } from 'node:fs';
-import { chmod, link, utimes } from 'node:fs/promises';
+import { chmod, link } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { mkdirDurably, syncPath, writeDurably } from '../common/durable-file.js';
 import { AgentError, messageOf } from '../common/error.js';
 import { isBlank, readImage } from '../config/store-image.js';
+import { recordExport } from '../config/tpm-file.js';
 import { SWTPM_STATE, convertTpmState } from '../host/convert-tpm.js';
 import { hasInconsistentDisk, readCopies } from '../state/disk-copies.js';
 import { DurableStore } from '../state/durable-state.js';
@@ -41,15 +42,13 @@ export async function exportTpm(vm: ConfiguredVm): Promise<Exported> {
   try {
     const image = await readImage('tpm', tpm.path);
     if (!image || isBlank(image)) throw new Error('the file is missing or blank; run this on the other node');
-    const state = await convertTpmState(engineOf(vm), 'export', image.data);
+    const state = await convertTpmState(engineOf(vm), 'export', image);
     await createReachable(dirname(tpm.libvirt_directory));
     await mkdirDurably(tpm.libvirt_directory, 0o700);
     const previous = existsSync(file) ? freeName(file) : null;
     if (previous !== null) await link(file, previous);
     await writeDurably(file, state, 0o600);
-    // A later time means that libvirt has run the guest.
-    await utimes(file, image.modified_s, image.modified_s);
-    await syncPath(file);
+    await recordExport(tpm, image, state);
     return { file, previous };
   } catch (error) {
     throw new AgentError('refused', `failed to export ${tpm.path}: ${messageOf(error)}`, { cause: error });

@@ -21,7 +21,7 @@ import { decideForceBoot, type ForceEvidence } from '../supervisor/boot/decide-f
 import { askSupervisor, supervisorStatus } from '../supervisor/client/client.js';
 import { journalAttribute } from '../supervisor/journal/attributes.js';
 import { engineOf, type ConfiguredVm } from './configured-vm.js';
-import { inconsistentNodes, isActiveHere, peerStates, publishState } from './node-states.js';
+import { inconsistentNodes, isActiveHere, peerStates, publishedStores, publishState } from './node-states.js';
 
 export interface Forced {
   readonly generation: number;
@@ -81,6 +81,7 @@ async function collectEvidence(vm: ConfiguredVm): Promise<ForceEvidence> {
     me,
     durable,
     peer_disks,
+    ...(await publishedStores(vm)),
     candidates: await candidateAttribute.query(resource),
     local: await localInstance(vm),
     is_inconsistent:

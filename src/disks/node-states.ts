@@ -7,6 +7,7 @@ import { findOrphans } from '../actions/orphans.js';
 import { monotonic } from '../common/clock.js';
 import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
+import type { StoreSummaries } from '../common/store-summary.js';
 import { nodesOf } from '../config/sync-addresses.js';
 import { queryAttributes } from '../pacemaker/tools.js';
 import { readVotingNodes, withoutVotingNodes } from '../state/voting-nodes.js';
@@ -22,6 +23,13 @@ export async function peerStates({ paths, node, values }: ConfiguredVm): Promise
   // `kemari invalidate` must work with a damaged state.json. The other commands report the damage themselves.
   const durable = await new DurableStore(paths).load().catch(() => undefined);
   return withoutVotingNodes(states, await readVotingNodes(paths), node, durable);
+}
+
+/** The summaries of this node's device stores, as the other nodes see them. */
+export async function publishedStores({ paths, node }: ConfiguredVm): Promise<StoreSummaries> {
+  const published = await queryAttributes(attributeName('node_state', paths.resource));
+  const { nvram, tpm } = parseNodeState(published.get(node)) ?? {};
+  return { nvram, tpm };
 }
 
 /** The nodes that have an inconsistent disk replica. */

@@ -3,7 +3,7 @@ import type { DurableState, ReplicationState } from './durable-state.js';
 
 /**
  * The node state attribute: `GENERATION:OWNER|-:SYNC:ROLE[:NVRAM][:tpm,TPM]`. The last parts describe the replicated device
- * stores, each as `CONTENTS,MTIME,DIGEST`.
+ * stores, each as `CONTENTS,TIME,DIGEST`.
  */
 export interface NodeState extends StoreSummaries {
   readonly generation: number;
@@ -28,8 +28,14 @@ export function formatNodeState(
   return `${generation}:${owner ?? '-'}:${blank_disks && sync === 'none' ? 'blank' : sync}:${role}${suffix}`;
 }
 
+/**
+ * Release 0.8.0 publishes the file's modification time, and yields to a copy of the same kind with a later one. The largest
+ * value therefore makes such a node wait for the operator's choice too.
+ */
+const LATEST_TIME = '9'.repeat(15);
+
 function formatSummary(prefix: string, summary: StoreSummary | undefined): string {
-  return summary ? `${prefix}${summary.contents},${summary.modified_s},${summary.digest}` : '';
+  return summary ? `${prefix}${summary.contents},${LATEST_TIME},${summary.digest}` : '';
 }
 
 /** The published state of each peer, or undefined if it is unknown. */
@@ -42,8 +48,8 @@ const NODE_STATE = new RegExp(
 );
 
 function parseSummary(text: string): StoreSummary {
-  const [contents, modified, digest = ''] = text.split(',');
-  return { contents: contents as StoreSummary['contents'], modified_s: Number(modified), digest };
+  const [contents, , digest = ''] = text.split(',');
+  return { contents: contents as StoreSummary['contents'], digest };
 }
 
 /** @returns undefined if the attribute is missing or malformed */

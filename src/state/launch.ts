@@ -10,7 +10,11 @@ import { BITMAP_SUFFIX, disksWithFile, forgetCopy, migrateLineages } from './dis
 import { requireNoRestore } from './restore-marker.js';
 
 /** This node's copy of a replicated device store at start, and the generation in state.json at that time. */
-const storeAtStart = v.strictObject({ summary: storeSummary, generation: v.number() });
+const storeAtStart = v.strictObject({
+  // Release 0.8.0 cannot read launch.json without `modified_s`. Nothing uses its value.
+  summary: v.object({ ...storeSummary.entries, modified_s: v.optional(v.number()) }),
+  generation: v.number(),
+});
 
 /** The runtime configuration in launch.json. `start` writes it, and the supervisor updates it until `stop`. */
 const launchRecord = v.strictObject({

@@ -19,7 +19,7 @@ test('a probe reports a missing NVRAM file without creating it', async () => {
   const { host, path } = await uefiHost();
   expect(await host.run('monitor')).toMatchObject({ code: 7 });
   await host.awaitStatePublisher();
-  expect(await host.attribute('kemari-vm1-disk')).toBe('0:-:none:stopped:template,0,0');
+  expect(await host.attribute('kemari-vm1-disk')).toBe('0:-:none:stopped:template,999999999999999,0');
   expect(existsSync(path)).toBe(false);
 });
 

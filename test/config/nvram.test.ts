@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, readFile, rm, truncate, utimes, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execa } from 'execa';
@@ -64,7 +64,7 @@ test('a missing file is created, and stays the oldest copy after a firmware upda
   expect(await prepareNvram(nvram, folder)).toMatchObject({ contents: 'template' });
   expect(await readFile(nvram.path)).toEqual(TEMPLATE);
   await writeFile(template, Buffer.alloc(4096, 'updated'));
-  expect(await summarizeStore(nvram)).toMatchObject({ contents: 'variables', modified_s: 1 });
+  expect(await summarizeStore(nvram)).toMatchObject({ contents: 'variables' });
 });
 
 test.each([0, 4096, 8192])(
@@ -89,8 +89,7 @@ test('a raw template is converted for a qcow2 store', async () => {
 test('a used file is kept and backed up once', async () => {
   const { folder, nvram } = await setUp();
   await writeFile(nvram.path, BOOTABLE);
-  await utimes(nvram.path, 500, 500);
-  expect(await prepareNvram(nvram, folder)).toMatchObject({ contents: 'boot-entries', modified_s: 500 });
+  expect(await prepareNvram(nvram, folder)).toMatchObject({ contents: 'boot-entries' });
   expect(await readFile(nvram.path)).toEqual(BOOTABLE);
   await writeFile(nvram.path, Buffer.alloc(4096, 'synced'));
   await prepareNvram(nvram, folder);

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { prepareStore, summarizeStore } from '../../src/config/store-file.js';
-import { TPM_FILE_BYTES, checkSwtpm } from '../../src/config/tpm-file.js';
+import { TPM_FILE_BYTES, checkSwtpm, exportStateOf, recordExport } from '../../src/config/tpm-file.js';
 import { whyNotNewest, type ExportEvidence } from '../../src/disks/decide-export-tpm.js';
 import { parseNodeState } from '../../src/state/attribute.js';
 
@@ -29,7 +29,6 @@ async function setUp(script = 'rev "$2/tpm2-00.permall" >"$3"') {
   const addLibvirtState = async () => {
     await mkdir(libvirt_directory);
     await writeFile(join(libvirt_directory, 'tpm2-00.permall'), 'state\n');
-    await utimes(join(libvirt_directory, 'tpm2-00.permall'), 500.5, 500.5);
   };
   return { store, engine, folder, addLibvirtState, prepare: () => prepareStore(store, folder, engine) };
 }
@@ -40,15 +39,17 @@ test("a new file is blank and private, and takes libvirt's state when that appea
   expect(await stat(store.path)).toMatchObject({ size: TPM_FILE_BYTES, mode: 0o100600 });
   await addLibvirtState();
   const probed = await summarizeStore(store);
-  expect(probed).toMatchObject({ contents: 'imported', modified_s: 500 });
+  expect(probed).toMatchObject({ contents: 'imported' });
   expect([await prepare(), await prepare()]).toEqual([probed, probed]);
   expect(await readFile(store.path, 'utf8')).toBe('etats\n');
 });
 
-test("libvirt's state does not replace a used file", async () => {
+test("libvirt's unchanged state does not replace a used file, even with a later file time", async () => {
   const { store, addLibvirtState, prepare } = await setUp();
-  await writeFile(store.path, 'used');
   await addLibvirtState();
+  await prepare();
+  await writeFile(store.path, 'used');
+  await utimes(store.path, 400, 400);
   expect(await prepare()).toMatchObject({ contents: 'variables' });
   for (const path of [store.path, `${store.path}.before-kemari`])
     expect(await readFile(path, 'utf8')).toBe('used');
@@ -65,14 +66,41 @@ test('a conversion from which no guest has run is repeated after libvirt has run
   expect(await readFile(store.path, 'utf8')).toBe('rewen\n');
 });
 
-test('the operator must choose if libvirt has run the guest after Kemari', async () => {
+test.for([true, false])(
+  'the operator must choose if libvirt has run the guest too, even with an earlier file time (imported: %s)',
+  async (wasImported) => {
+    const { store, addLibvirtState, prepare } = await setUp();
+    await addLibvirtState();
+    if (wasImported) await prepare();
+    await writeFile(store.path, 'used');
+    const state = join(store.libvirt_directory, 'tpm2-00.permall');
+    await writeFile(state, 'newer\n');
+    await utimes(state, 400, 400);
+    await expect(prepare()).rejects.toThrow("libvirt's TPM state has changed");
+    await rm(store.path);
+    expect(await prepare()).toMatchObject({ contents: 'imported' });
+  },
+);
+
+test('an export counts until one of the two states changes', async () => {
   const { store, addLibvirtState, prepare } = await setUp();
+  const state = join(store.libvirt_directory, 'tpm2-00.permall');
+  await addLibvirtState();
+  await prepare();
+  expect(await exportStateOf(store)).toBe('exported');
   await writeFile(store.path, 'used');
   await utimes(store.path, 400, 400);
-  await addLibvirtState();
-  await expect(prepare()).rejects.toThrow("libvirt's TPM state is newer");
-  await rm(store.path);
-  expect(await prepare()).toMatchObject({ contents: 'imported' });
+  expect(await exportStateOf(store)).toBe('unexported');
+
+  await writeFile(state, 'desu');
+  await recordExport(store, Buffer.from('used'), Buffer.from('desu'));
+  expect(await exportStateOf(store)).toBe('exported');
+  expect(await prepare()).toMatchObject({ contents: 'variables' });
+  await writeFile(state, 'newer');
+  expect(await exportStateOf(store)).toBe('superseded');
+  await expect(prepare()).rejects.toThrow("libvirt's TPM state has changed");
+  await writeFile(store.path, 'used again');
+  expect(await exportStateOf(store)).toBe('unexported');
 });
 
 test.each(['path', 'libvirt_directory'] as const)(

@@ -1,15 +1,20 @@
 import { expect, test } from 'vitest';
 import type { StoreSummary } from '../../src/common/store-summary.js';
 import type { DiskReplicaState } from '../../src/config/replicated-disks.js';
-import { currentStores } from '../../src/fencing/promotion/device-stores.js';
+import {
+  currentStores,
+  describeStoreLosses,
+  waitForStores,
+} from '../../src/fencing/promotion/device-stores.js';
 import { decideScore } from '../../src/fencing/promotion/score.js';
 import { formatNodeState, parseNodeState } from '../../src/state/attribute.js';
 import { initialState, type DurableState } from '../../src/state/durable-state.js';
+import { advise } from '../../src/supervisor/boot/advise.js';
 
-const template: StoreSummary = { contents: 'template', modified_s: 0, digest: '0' };
-const stale: StoreSummary = { contents: 'boot-entries', modified_s: 100, digest: 'a' };
-const current: StoreSummary = { contents: 'boot-entries', modified_s: 200, digest: 'b' };
-const noEntries: StoreSummary = { contents: 'variables', modified_s: 300, digest: 'c' };
+const template: StoreSummary = { contents: 'template', digest: '0' };
+const stale: StoreSummary = { contents: 'boot-entries', digest: 'a' };
+const current: StoreSummary = { contents: 'boot-entries', digest: 'b' };
+const noEntries: StoreSummary = { contents: 'variables', digest: 'c' };
 const history: Partial<DurableState> = { generation: 4, owner: 'n1', sync: 'clean' };
 const outdated: Partial<DurableState> = { generation: 3, owner: 'n1', sync: 'outdated' };
 
@@ -32,11 +37,17 @@ function mayBoot(me: string, own: Node, peer: Node | undefined, boot_elsewhere =
 test.each([
   ['no file anywhere', node(template), node(template), [true, true]],
   ['a file on one node', node(current), node(template), [true, false]],
-  ['a stale copy', node(current), node(stale), [true, false]],
-  ['a later identical copy', node(current), node({ ...current, modified_s: 900 }), [true, true]],
-  ['a later copy without boot entries', node(stale), node(noEntries), [true, false]],
+  ['different copies of the same kind', node(current), node(stale), [false, false]],
+  ['identical copies', node(current), node(current), [true, true]],
+  ['a copy without boot entries', node(stale), node(noEntries), [true, false]],
   ['custom keys without boot entries', node(noEntries), node(template), [true, false]],
-  ['a later copy beside blank disks', node(stale, 'written'), node(current, 'blank'), [true, false]],
+  ['another copy beside blank disks', node(current, 'written'), node(stale, 'blank'), [true, false]],
+  [
+    'disk data and different copies on both nodes',
+    node(current, 'written'),
+    node(stale, 'written'),
+    [false, false],
+  ],
   [
     'disk data and boot entries on different nodes',
     node(template, 'written'),
@@ -51,7 +62,7 @@ test.each([
   expect([mayBoot('n1', n1, n2), mayBoot('n2', n2, n1)]).toEqual(expected);
 });
 
-const imported: StoreSummary = { contents: 'imported', modified_s: 900, digest: 'd' };
+const imported: StoreSummary = { contents: 'imported', digest: 'd' };
 const withTpm = (base: Node, tpm: StoreSummary): Node => ({ ...base, tpm });
 
 test.each([
@@ -59,14 +70,14 @@ test.each([
   [
     "libvirt's state on one node",
     withTpm(node(current), imported),
-    withTpm(node({ ...current, modified_s: 900 }), template),
+    withTpm(node(current), template),
     [true, false],
   ],
   [
     "libvirt's state on both nodes",
     withTpm(node(undefined), imported),
-    withTpm(node(undefined), { ...imported, modified_s: 100, digest: 'e' }),
-    [true, false],
+    withTpm(node(undefined), { ...imported, digest: 'e' }),
+    [false, false],
   ],
   [
     'the variables and the TPM on different nodes',
@@ -88,6 +99,75 @@ test.each([
   ],
 ])('cold boot with %s', (_, n1, n2, expected) => {
   expect([mayBoot('n1', n1, n2), mayBoot('n2', n2, n1)]).toEqual(expected);
+});
+
+/** The evidence of n1. The attributes are those of n2, n3 and so on. */
+function evidenceOf(own: Node, ...attributes: string[]) {
+  const peer_disks = new Map(attributes.map((text, index) => [`n${index + 2}`, parseNodeState(text)]));
+  return { ...own, me: 'n1', peer_disks };
+}
+
+function adviceOf(own: Node, ...attributes: string[]) {
+  return advise({
+    ...evidenceOf(own, ...attributes),
+    ...{ resource: 'vm1', clone: 'vm1-clone', candidates: new Map() },
+    ...{ may_boot: false, is_inconsistent: false, kept_from: undefined },
+  });
+}
+
+test.each([1, 999999999999999])('the file time %i of a peer does not avoid the choice', (time) => {
+  expect(adviceOf(node(current), `0:-:none:secondary:boot-entries,${time},a`)).toEqual({
+    reason:
+      'n1 and n2 have different copies of the UEFI variables, and Kemari cannot tell which one the guest has used last',
+    next_step: 'on the node that ran the guest last, run: kemari force-boot vm1',
+  });
+});
+
+test.each<[string, Node, string[]]>([
+  ['an identical copy', node(current), ['0:-:none:secondary:boot-entries,1,b']],
+  ['the only disk data', node(current, 'blank'), ['0:-:unknown:secondary:boot-entries,1,a']],
+  ['a used copy and a generation', node(current), ['1:n2:clean:secondary:boot-entries,1,a']],
+  [
+    'a better copy than two rivals',
+    node(noEntries),
+    ['0:-:none:secondary:variables,1,a', '0:-:none:secondary:boot-entries,1,b'],
+  ],
+])('a peer with %s needs no choice', (_, own, attributes) => {
+  expect(waitForStores(evidenceOf(own, ...attributes), 'vm1')?.advice).toBeUndefined();
+});
+
+// A peer with release 0.8.0 gives no advice, so this node must give it in both cases.
+test("a peer's better variables do not hide the choice between TPM states", () => {
+  const peer = '0:-:none:secondary:boot-entries,1,b:tpm,imported,1,e';
+  expect(adviceOf(withTpm(node(template), imported), peer)?.reason).toContain('copies of the TPM state,');
+});
+
+test.each<[string, Partial<DurableState>, string]>([
+  ['n1', history, '3:n1:outdated'],
+  ['n2', outdated, '4:n2:clean'],
+  ['n2', { generation: 4, owner: 'n2', sync: 'protected' }, '4:n2:protected'],
+])("a later choice between libvirt's states boots from the newest disks, on %s", (newest, own, peer) => {
+  const advice = adviceOf(
+    withTpm(node(undefined, 'none', own), imported),
+    `${peer}:secondary:tpm,imported,1,e`,
+  );
+  expect(advice?.next_step).toMatch(
+    new RegExp(`to ${newest}, and enable it;.* run on ${newest}: kemari force-boot vm1$`),
+  );
+});
+
+test('force-boot names only the copies that an ordinary boot would not overwrite', () => {
+  const peers = ['boot-entries,1,a', 'boot-entries,1,b', 'template,0,0'].map(
+    (one) => `0:-:none:secondary:${one}`,
+  );
+  expect(describeStoreLosses(evidenceOf(node(current), ...peers))).toEqual([
+    'n2 has another copy of the UEFI variables. The initial sync overwrites that copy.',
+  ]);
+});
+
+test('release 0.8.0 can parse the attribute, and finds no later time than the one in it', () => {
+  const attribute = formatNodeState(initialState(''), 'secondary', false, { nvram: current });
+  expect(attribute).toBe('0:-:none:secondary:boot-entries,999999999999999,b');
 });
 
 test('boot_elsewhere needs a copy that has been synced', () => {

@@ -350,7 +350,7 @@ export const LONG_SUITES: readonly Suite[] = [
   {
     name: 'admin',
     description: 'Administration under a running guest: parameters, constraints, node changes, recovery',
-    packages: [...CLUSTER, ...QUORUM_DEVICE, 'nbdkit', 'nftables', 'qemu-utils'],
+    packages: [...CLUSTER, ...QUORUM_DEVICE, 'nbdkit', 'nftables', 'ovmf', 'qemu-utils'],
     images: ['guest-pc'],
     vitest: [scenarios('admin')],
   },

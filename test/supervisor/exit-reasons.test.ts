@@ -61,7 +61,7 @@ const sync_progress = {
   remaining_seconds: null,
   brake_percent: 0,
 };
-const template = { nvram: { contents: 'template', modified_s: 0, digest: '0' } } as const;
+const template = { nvram: { contents: 'template', digest: '0' } } as const;
 const outdated = { ...persistentState(GENERATION, PEER, 'outdated'), outdated_through: GENERATION };
 const survivors = [4194301, 4194302, 4194303].map((pid) => ({ pid, start_time: 1 }));
 
@@ -120,6 +120,14 @@ test.each<[cause: string, remedy: string, reason: string]>([
     'has a newer TPM state',
     'state file here and enable it',
     plan('0:-:none:secondary', { tpm: template.nvram }),
+  ],
+  [
+    'different copies of the UEFI variables',
+    'choose one as kemari status',
+    plan('0:-:none:secondary:variables,1,b', {
+      durable: persistentState(0, null, 'none'),
+      nvram: { contents: 'variables', digest: 'a' },
+    }),
   ],
   ['is unknown', 'the same XML', plan(undefined, { tpm: template.nvram })],
   ['may boot it independently', `start ${PEER}`, plan(`${GENERATION}:${PEER}:clean:stopped`)],

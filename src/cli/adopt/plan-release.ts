@@ -2,6 +2,7 @@
 //
 // The resource is deleted before libvirt gets the domain. At no step can both start the guest. The proof that this node has
 // the newest state comes from state.json on every node. It therefore still holds after the deletion, and is repeated then.
+import type { ExportState } from '../../config/tpm-file.js';
 import { newestNode } from '../../monitoring/newest-node.js';
 import type { Protection } from '../../monitoring/overview.js';
 import type { ConfiguredVm } from '../../pacemaker/cluster-status.js';
@@ -23,8 +24,7 @@ export interface ReleaseEvidence {
   /** A variant of that file, which libvirt gets instead. The release removes it with the state directory. */
   readonly adapted?: { readonly path: string; readonly text: string } | undefined;
   readonly origin: Origin | undefined;
-  /** `unexported`: libvirt's directory lacks the state in Kemari's file. `superseded`: libvirt has written a later one. */
-  readonly tpm: 'none' | 'exported' | 'unexported' | 'superseded';
+  readonly tpm: ExportState;
   /** An interrupted adoption has left its VirtualDomain resource unmanaged. */
   readonly has_unmanaged_virtual_domain: boolean;
 }

@@ -4,9 +4,7 @@ import { join, resolve } from 'node:path';
 import { AgentError, quote } from '../../common/error.js';
 import { pathsOf, type Environment } from '../../common/paths.js';
 import { readConfigFile, readVm } from '../../config/read-config.js';
-import { isBlank, readImage } from '../../config/store-image.js';
-import type { Tpm } from '../../domain/vm.js';
-import { SWTPM_STATE } from '../../host/convert-tpm.js';
+import { exportStateOf } from '../../config/tpm-file.js';
 import { readOverview } from '../../monitoring/overview.js';
 import { warnOfDuplicates } from '../../ownership/duplicates.js';
 import { namesOfNodes } from '../../pacemaker/cib.js';
@@ -216,7 +214,7 @@ async function readPlan(session: Session, resource: string, how: Return): Promis
     configured: configured && { ...configured, ...protection },
     definition: reasons.length === 0 && file !== undefined ? file : { reasons },
     adapted: text === undefined ? undefined : { path: join(paths.state_dir, 'libvirt.xml'), text },
-    tpm: await tpmStateOf(vm.tpm),
+    tpm: vm.tpm ? await exportStateOf(vm.tpm) : 'none',
     has_unmanaged_virtual_domain:
       Boolean(saved?.origin.virtual_domain) &&
       virtualDomains(cib).some((one) => one.id === resource && isUnmanaged(one)),
@@ -231,15 +229,4 @@ async function readPlan(session: Session, resource: string, how: Return): Promis
     changes: is_running ? [] : check.changes,
     shutdown_s: stops_guest ? shutdownLimitOf(cib, resource) : undefined,
   };
-}
-
-/** The import and the export both give the two files the same modification time. */
-async function tpmStateOf(tpm: Tpm | undefined): Promise<ReleaseEvidence['tpm']> {
-  if (!tpm) return 'none';
-  const [own, libvirt] = await Promise.all(
-    [tpm.path, join(tpm.libvirt_directory, SWTPM_STATE)].map((path) => readImage('tpm', path)),
-  );
-  if (own && isBlank(own)) return 'none';
-  if (!libvirt || libvirt.modified_s < (own?.modified_s ?? 0)) return 'unexported';
-  return libvirt.modified_s === own?.modified_s ? 'exported' : 'superseded';
 }

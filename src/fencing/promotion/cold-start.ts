@@ -1,6 +1,6 @@
 import { arePeersAccountedFor, isNewer, mayHaveLostState, stoppedOwner } from './compare-states.js';
 import type { NodeEvidence } from './evidence.js';
-import { storeRefusal } from './device-stores.js';
+import { waitForStores } from './device-stores.js';
 
 export type ColdEligibility =
   /** `is_preferred`: of several eligible nodes, this one should boot the guest. */
@@ -74,7 +74,7 @@ function whyDataMayBeLost(evidence: NodeEvidence, resource: string): string | un
   if (boot?.is_uncompared) return `the disks of ${resource} have not been compared yet: see the log on ${me}`;
   if (boot && boot.rivals.length > 0)
     return `${boot.rivals.join(' and ')} may have data that ${me} lacks: see kemari status ${resource}`;
-  return storeRefusal(evidence, resource);
+  return waitForStores(evidence, resource)?.refusal;
 }
 
 /** A cold boot requires proof that no peer has run a newer guest or may boot one independently. */

@@ -20,7 +20,6 @@ export interface BootEvidence {
 
 /** What a node knows about itself and its peers without reading the CIB. */
 export interface NodeEvidence extends StoreEvidence {
-  readonly me: string;
   readonly engine: Pick<EngineStatus, 'role' | 'state'> &
     Partial<Pick<EngineStatus, 'swap_generation' | 'half_copies' | 'sync_progress'>>;
   /** Any node may boot the guest, because its disks are shared. */

@@ -1,10 +1,12 @@
 // Tells the operator what to do when a guest does not boot, or a node gets no replica. Pure.
 import { eraOf } from '../../common/era.js';
+import type { StoreSummaries } from '../../common/store-summary.js';
 import type { Candidate, CandidateDisk } from '../../config/candidate.js';
 import type { DurableState } from '../../state/durable-state.js';
 import { isNew } from '../../state/durable-transition.js';
 import type { BootEvidence } from '../../fencing/promotion/evidence.js';
 import { isNewer, mayHaveLostState } from '../../fencing/promotion/compare-states.js';
+import { waitForStores } from '../../fencing/promotion/device-stores.js';
 import { formatTimestamp } from '../model/status-attribute.js';
 import type { Advice } from './attributes.js';
 import {
@@ -15,7 +17,8 @@ import {
   type FirstStartEvidence,
 } from './decide-first-start.js';
 
-export interface AdviceEvidence extends FirstStartEvidence, Pick<BootEvidence, 'copies' | 'awaited_vm'> {
+export interface AdviceEvidence
+  extends FirstStartEvidence, StoreSummaries, Pick<BootEvidence, 'copies' | 'awaited_vm'> {
   readonly resource: string;
   /** The ID of the resource's clone. */
   readonly clone: string;
@@ -61,7 +64,7 @@ export function advise(evidence: AdviceEvidence): Advice | undefined {
       next_step: `kemari status ${awaited_vm}; or, to boot without it: pcs resource update ${resource} boot_after=`,
     };
   if (rivalsOf(evidence).length > 0) return adviseChoice(evidence);
-  return wait?.advice ?? adviseOnState(evidence);
+  return wait?.advice ?? adviseOnState(evidence) ?? waitForStores(evidence, resource)?.advice;
 }
 
 function discardDisks({ resource, clone, me }: AdviceEvidence): string {

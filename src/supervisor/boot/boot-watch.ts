@@ -13,6 +13,7 @@ import { isForced, readForcedBoot, writeForcedBoot, type ForcedBoot } from '../.
 import { permitConfiguredDisks, revokePermit } from '../../state/overwrite-permit.js';
 import { readSpec } from '../../state/launch.js';
 import { readSyncRecord } from '../../state/sync-record.js';
+import { currentStores } from '../../fencing/promotion/device-stores.js';
 import type { BootEvidence } from '../../fencing/promotion/evidence.js';
 import type { EngineSession } from '../process/engine-session.js';
 import { advise } from './advise.js';
@@ -173,6 +174,7 @@ export class BootWatch {
         is_inconsistent: engine.half_copies,
         kept_from: rejoin.kept_from,
         has_copies: launch.copies !== 'none',
+        ...currentStores(launch, durable),
       };
       const { resource } = launch;
       const { clone = `${resource}-clone` } = this.#parts.store.model;

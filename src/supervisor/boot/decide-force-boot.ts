@@ -1,7 +1,9 @@
 // The checks of `kemari force-boot`, and what it may lose. Pure.
 import { eraOf, startEra } from '../../common/era.js';
+import type { StoreSummaries } from '../../common/store-summary.js';
 import { fingerprintOf, type Candidate } from '../../config/candidate.js';
 import { judgeJournal } from '../../fencing/journal-rules.js';
+import { describeStoreLosses } from '../../fencing/promotion/device-stores.js';
 import { downReason, whyFencingIsUnreliable } from '../../fencing/proof.js';
 import type { ClusterView } from '../../pacemaker/cluster-view.js';
 import { CONSTRAINT_REMEDY, isRestoring } from '../../pacemaker/fencing-constraint.js';
@@ -13,7 +15,7 @@ import { describeCandidates } from './advise.js';
 import { covers, isFirstStart, type FirstStartEvidence } from './decide-first-start.js';
 import { includesGeneration } from './decide-rejoin.js';
 
-export interface ForceEvidence extends FirstStartEvidence {
+export interface ForceEvidence extends FirstStartEvidence, StoreSummaries {
   readonly resource: string;
   readonly durable: DurableState;
   /** What the local instance holds. `other` covers a guest, a replica and a failed engine. */
@@ -86,7 +88,7 @@ export function decideForceBoot(evidence: ForceEvidence): ForceDecision {
     kind: 'allow',
     record,
     absent,
-    losses: [...losses, ...describeJournal(evidence, absent)],
+    losses: [...losses, ...describeStoreLosses(evidence), ...describeJournal(evidence, absent)],
     discards_journal,
   };
 }

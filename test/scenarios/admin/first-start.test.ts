@@ -1,5 +1,7 @@
-// The first start of VMs whose nodes each have a local disk. Every test creates its own VM.
+// The first start of VMs whose nodes each have a local disk or NVRAM file. Every test creates its own VM.
 import { beforeAll, expect, test } from 'vitest';
+import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
+import { createCommand } from '../../lab/kemari/resource.js';
 import { ProtectedGuest } from '../protected-guest.js';
 import { awaitReason, awaitService, createWithDisks, shell, stamps, useCluster } from './boot-steps.js';
 
@@ -58,4 +60,41 @@ test('without disk_mode, different disks need a choice, which disk_mode=replicat
   await shell(guest, 'n1', 'pcs resource update vm4 disk_mode=replicated; pcs resource enable vm4-clone');
   expect(await guest.protected()).toBe('n2');
   expect(await stamps(guest)).toEqual(['two', 'two']);
+});
+
+test('different UEFI variables boot only after force-boot has chosen them, whatever their file times', async () => {
+  const guest = new ProtectedGuest(cluster.lab, 5);
+  const source = '/srv/vm5.img';
+  const nvram = '/var/lib/vm5_VARS.fd';
+  const template = '/usr/share/OVMF/OVMF_VARS.fd';
+  // The stamp is in the free space of the variable store.
+  const offset = 50_000;
+  for (const node of guest.lab.nodes)
+    await shell(
+      guest,
+      node,
+      `cp ${template} ${nvram}; printf ${node} | dd of=${nvram} bs=1 seek=${offset} conv=notrunc`,
+    );
+  await shell(guest, 'n1', `cp ${nvram} /var/lib/unwanted.fd; truncate -s 16M ${source}`);
+  await shell(guest, 'n2', `touch -d yesterday ${nvram}`);
+  const uefi = `<loader readonly='yes' type='pflash'>/usr/share/OVMF/OVMF_CODE.fd</loader><nvram template='${template}'>${nvram}</nvram>`;
+  await writeDomain(
+    guest.lab,
+    'vm5',
+    domainXml({ number: 5, disk: { source } }).replace('</os>', `${uefi}</os>`),
+  );
+  await guest.lab.node('n1').run(createCommand('vm5', { disk_mode: 'vda:shared;nvram:replicated' }));
+
+  const { state, next_step } = await awaitReason(guest, 'n1', 'different copies of the UEFI variables');
+  expect(state).toBe('down');
+  expect(await guest.promotions()).toBe(0);
+  const [, command = 'false'] = /run: (.*)$/.exec(next_step ?? '') ?? [];
+  expect(await shell(guest, 'n2', command)).toContain('n1 has another copy of the UEFI variables');
+  expect(await guest.protected()).toBe('n2');
+  expect(await guest.promotions()).toBe(1);
+  await shell(
+    guest,
+    'n1',
+    `cmp ${nvram}.before-kemari /var/lib/unwanted.fd && ! cmp ${nvram} /var/lib/unwanted.fd`,
+  );
 });
