@@ -56,6 +56,11 @@ test.each([
     inDomain("<cpu mode='host-passthrough' migratable='off'><feature name='invtsc'/></cpu>"),
     { cpu: 'host,svm=off,vmx=off' },
   ],
+  [
+    'async-page-faults',
+    inDomain("<cpu><feature policy='require' name='kvm-asyncpf-int'/></cpu>"),
+    { cpu: `${PLAIN_CPU},kvm-asyncpf-int=on` },
+  ],
   ['host-cpu-detail', inDomain("<cpu><feature policy='optional' name='pcid'/></cpu>"), { cpu: PLAIN_CPU }],
   [
     'hyperv-synic',

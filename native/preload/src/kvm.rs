@@ -14,6 +14,7 @@
 //! state.
 
 mod apic_timer;
+mod cpuid;
 mod events;
 pub(crate) mod kick;
 mod kvmclock;
@@ -28,7 +29,10 @@ mod write_back;
 
 use std::ffi::{c_int, c_void};
 
-use kvm_bindings::{KVM_CAP_COALESCED_MMIO, KVM_CAP_EXCEPTION_PAYLOAD, KVM_CAP_KVMCLOCK_CTRL};
+use kvm_bindings::{
+    KVM_CAP_COALESCED_MMIO, KVM_CAP_ENFORCE_PV_FEATURE_CPUID, KVM_CAP_EXCEPTION_PAYLOAD,
+    KVM_CAP_KVMCLOCK_CTRL,
+};
 
 pub(crate) use self::run::RUN;
 use crate::clock;
@@ -74,9 +78,17 @@ pub(crate) unsafe fn forward(descriptor: c_int, request: u64, argument: *mut c_v
         match request {
             CHECK_EXTENSION if is_hidden(argument.addr()) => 0,
             vcpu::CREATE_VCPU => vcpu::create(descriptor, argument),
-            synic::ENABLE_CAP => {
-                // The argument starts with the number of the capability.
-                synic::note_capability(argument.cast::<u32>().read());
+            // The argument starts with the number of the capability.
+            synic::ENABLE_CAP => match argument.cast::<u32>().read() {
+                // KVM would refuse QEMU's own access to the MSRs of the features that `cpuid` hides.
+                KVM_CAP_ENFORCE_PV_FEATURE_CPUID => 0,
+                capability => {
+                    synic::note_capability(capability);
+                    real(descriptor, request, argument)
+                }
+            },
+            cpuid::SET_CPUID2 => {
+                cpuid::hide_async_page_faults(argument.cast());
                 real(descriptor, request, argument)
             }
             kvmclock::SET_CLOCK => kvmclock::set(descriptor, argument.cast()),

@@ -9,13 +9,13 @@ use crate::common::client::connect;
 use crate::common::engine::{Engine, spec};
 use crate::common::{Lab, in_guest_lab, skip};
 
-/// `configure` changes the specification of each node.
+/// `configure` changes the specification of each node. Returns the promoted engine.
 pub fn run_scenario(
     lab: &Lab,
     pool_mib: u64,
     variables: &[(&str, &str)],
     configure: impl Fn(&mut Value),
-) {
+) -> Engine {
     let start = |node| {
         let mut spec = spec(lab, node);
         spec["machine"]["memory_mib"] = json!(128 + pool_mib);
@@ -52,6 +52,7 @@ pub fn run_scenario(
     first.kill();
     second.promote("hot", 2).expect("failover");
     assert_eq!(ask("verify".to_owned()).trim(), "verify 1");
+    second
 }
 
 fn with_tracker(tracker: &str, variables: &[(&str, &str)]) {

@@ -40,6 +40,7 @@ mod kvm_guest;
 mod kvm_hyperv;
 mod kvm_internal_error;
 mod kvm_log;
+mod kvm_passthrough;
 mod kvm_stress;
 mod kvm_swap;
 mod kvm_upgrade;

@@ -11,6 +11,8 @@ export const NESTING = ['svm', 'vmx'];
 /** Features that depend on vmx or svm. An expanded host-model lists them. */
 const NESTING_DETAIL =
   /^(vmx-.*|npt|lbrv|svm-lock|nrip-save|tsc-scale|vmcb-clean|flushbyasid|decodeassists|pause-filter|pfthreshold|avic|v-vmsave-vmload|vgif|vnmi|svme-addr-chk)$/;
+/** The preload library hides these from the guest. QEMU keeps the flags, so that a running guest's state still loads. */
+const ASYNC_PAGE_FAULTS = /^kvm[-_]asyncpf([-_](int|vmexit))?$|^kvm[-_]pv[-_]enforce[-_]cpuid$/;
 /** libvirt knows these features, but QEMU has no property for them. */
 const UNKNOWN_TO_QEMU = ['cmt', 'mbm_total', 'mbm_local', 'osxsave', 'ospke', 'pconfig'];
 
@@ -23,7 +25,10 @@ function readFeature(feature: ElementReader, { isBasic }: Platform): string[] {
   if (NESTING.includes(name)) feature.adapt('nested-virtualization', ['name']);
   else if (policy === 'optional') feature.adapt('host-cpu-detail', ['name', 'policy']);
   else if (name === 'invtsc' && !isBasic) feature.adapt('invariant-tsc', ['name']);
-  else return [`${name}=on`];
+  else {
+    if (ASYNC_PAGE_FAULTS.test(name)) feature.adapt('async-page-faults', ['name']);
+    return [`${name}=on`];
+  }
   return [];
 }
 

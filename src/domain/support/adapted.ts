@@ -116,6 +116,10 @@ export const ADAPTED = {
     effect:
       'ignored: a failover can disturb the TSC, so the guest does not see it as invariant, and may choose a slower clock source',
   },
+  'async-page-faults': {
+    xml: 'The CPU features `kvm-asyncpf`, `kvm-asyncpf-int`, `kvm-asyncpf-vmexit` and `kvm-pv-enforce-cpuid`',
+    effect: "ignored: Kemari hides asynchronous page faults, because they can hang a guest's process",
+  },
   'no-acpi': {
     xml: 'No `<acpi/>` in `<features>`',
     effect: 'ACPI is off, so the guest has no power button; for a clean stop, add <acpi/> to <features>',

@@ -92,3 +92,19 @@ pub fn assert_deadline_timer_fires(vcpus: usize) {
         assert_eq!(run(&command), "lapic-deadline", "vCPU {vcpu}");
     }
 }
+
+/// Gives the guest the CPU of `host-passthrough` with further `flags`, and a shell for [`async_page_fault_interrupts`].
+pub fn add_host_cpu(spec: &mut Value, flags: &[&str]) {
+    spec["machine"]["cpu"] = json!([&["host", "svm=off", "vmx=off"], flags].concat().join(","));
+    add_to_cmdline(spec, "kemari.shell=1");
+}
+
+/// How often KVM has reported a present page to the guest. Returns `None` if the guest has not enabled asynchronous page faults,
+/// because Linux then installs no handler for that interrupt (`kvm_guest_init`, arch/x86/kernel/kvm.c).
+pub fn async_page_fault_interrupts() -> Option<u64> {
+    let table = run("busybox cat /proc/interrupts");
+    assert!(table.contains("LOC:"), "{table}");
+    let counts = (table.lines()).find_map(|line| line.trim().strip_prefix("HYP:"))?;
+    let counts = counts.split_whitespace();
+    Some(counts.map_while(|count| count.parse::<u64>().ok()).sum())
+}
