@@ -1,8 +1,7 @@
 // The benchmark fixture: a protected guest and an identical unprotected guest.
-import { join } from 'node:path';
 import type { SyncMode } from './arguments.js';
 import type { Subject } from './rounds.js';
-import { copySystem, createDisks } from './testbed/disks.js';
+import { createDisks, createPlainDisk } from './testbed/disks.js';
 import { BenchEngine, withPreload } from './testbed/engine.js';
 import { diskAnswers } from './testbed/guest-shell.js';
 import { startMirror, startMirrored } from './testbed/mirrored-guest.js';
@@ -57,8 +56,7 @@ export class Fixture {
   /** Boots the protected guest and the guests that it is compared with. */
   static async set(testbed: Testbed, machine: Machine, options: FixtureOptions): Promise<Fixture> {
     await createDisks(testbed.run, machine);
-    const disk = machine.disk_mode && join(testbed.run, `${machine.name}-plain.img`);
-    if (disk !== undefined) await copySystem(disk, machine.data_image);
+    const disk = await createPlainDisk(testbed.run, machine);
     const pair = await Pair.boot(testbed, machine, options.sync_mode);
     const { qemu_pid } = await pair.primary.status();
     const plain = await PlainGuest.start(testbed, {

@@ -36,7 +36,7 @@ import { KVM } from './kvm/measure.js';
 import { measureKvm, rerunInHostVm } from './kvm/run.js';
 import { measureLarge } from './large/run.js';
 import { LARGE } from './large/selection.js';
-import { largeTable } from './large/table.js';
+import { collectionsTable, largeTable } from './large/table.js';
 import { MACHINES, measureMachines } from './machines/run.js';
 import { machinesTable } from './machines/table.js';
 import { NAMES } from './measures/all.js';
@@ -125,7 +125,7 @@ async function warnWhenBusy(): Promise<void> {
 
 async function report({ results, failures }: Run): Promise<void> {
   const { rows, pauses, checkpoints, comparisons, heavy, large, bulk, machines } = results;
-  const { figures, reasons, accel } = results;
+  const { collections, figures, reasons, accel } = results;
   // Metrics of other subjects appear only in the JSON, as not measured.
   const verdicts = evaluate(figures).filter(({ field }) =>
     measuresOf(field).some((name) => MEASURES[wanted.subject].includes(name)),
@@ -154,6 +154,9 @@ async function report({ results, failures }: Run): Promise<void> {
   const work = heavy.filter(({ work, error }) => work ?? error);
   section('Heavy loads: median (min - max)', work, () => workTable(work));
   section('Large guests: median (min - max)', large, () => largeTable(large));
+  section('The tracker alone, per collection: median (min - max)', collections, () =>
+    collectionsTable(collections),
+  );
   reporter.title('Results and targets');
   console.log(targetsTable(verdicts));
   const accelerator = `${accel ?? 'none'}${isInHostVm() ? ' (nested in the host VM)' : ''}`;
@@ -187,6 +190,7 @@ async function report({ results, failures }: Run): Promise<void> {
     comparisons,
     heavy,
     large,
+    collections,
     bulk,
     machines,
   };

@@ -1,4 +1,4 @@
-// The build of the last release, which the upgrade tests and two benchmarks use.
+// The build of the last release, which the upgrade tests and several benchmarks use.
 
 export const LAST_RELEASE = '0.8.0';
 /** Relative to the project. */

@@ -1,7 +1,7 @@
 // What run.sh installs and builds before each npm script.
 import { select as selectBulk } from '../bench/bulk/selection.js';
 import { select } from '../bench/heavy/selection.js';
-import { select as selectLarge } from '../bench/large/selection.js';
+import { select as selectLarge, type Part as LargePart } from '../bench/large/selection.js';
 import { hasKvm } from '../host-vm/host-vm.js';
 import { hostVmKernel } from './select.js';
 import { CLUSTER, NBD_CLIENTS, QUORUM_DEVICE, type Suite } from './suites.js';
@@ -86,9 +86,34 @@ function heavyNeeds(args: readonly string[]): Needs {
   );
 }
 
+/** A comparison with the last release has four copies of its guest. */
+const LARGE_NEEDS: Partial<Record<LargePart, Needs>> = {
+  'large-postgres': { packages: ['debootstrap', 'e2fsprogs'], targets: ['guest-disk'], memory_mib: 11_500 },
+  'large-tracker': { packages: [], targets: ['measures'], memory_mib: SMALL_GUESTS_MIB },
+  'large-release': { packages: [], targets: ['last-release'], memory_mib: 3000 },
+  'heavy-release': {
+    packages: ['default-jdk-headless', 'debootstrap', 'redis-tools'],
+    targets: ['last-release', 'guest-java', 'guest-debian'],
+    memory_mib: 12_000,
+  },
+  'versus-release': {
+    packages: ['debootstrap', 'e2fsprogs', 'redis-tools', 'wrk'],
+    targets: ['last-release', 'guest-pc', 'guest-debian', 'guest-disk'],
+    memory_mib: 5500,
+  },
+};
+
+/** Prepares only the selected parts, because their images and the last release take minutes to build. */
 function largeNeeds(args: readonly string[]): Needs {
   const { parts } = selectLarge({ only: onlyOf(args), quick: args.includes('--quick') });
-  return withGuests([], ['build'], parts.length > 0 ? 18_500 : 0);
+  // Two copies of a guest of 8.75 GiB.
+  const pool: Needs = { packages: [], targets: [], memory_mib: 18_500 };
+  const all = parts.map((part) => LARGE_NEEDS[part] ?? pool);
+  return withGuests(
+    all.flatMap(({ packages }) => packages),
+    ['build', ...all.flatMap(({ targets }) => targets)],
+    Math.max(...all.map(({ memory_mib }) => memory_mib)),
+  );
 }
 
 function bulkNeeds(args: readonly string[]): Needs {

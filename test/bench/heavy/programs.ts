@@ -34,6 +34,28 @@ async function tell({ testbed, address }: Guest, port: number, ...lines: string[
   return replies;
 }
 
+/** Reads a counter with a one-line request, whose reply ends with the number. */
+export function counter(port: number, request: string): Program['counts'] {
+  return (guest, { rounds, measured_ms }) => {
+    const later = Array.from({ length: rounds }, () => [`sleep:${measured_ms}`, request]);
+    return tell(guest, port, request, ...later.flat());
+  };
+}
+
+/** Starts a load generator on the client, and returns the function that stops it. */
+export async function startClient(
+  testbed: Testbed,
+  name: string,
+  command: readonly string[],
+): ReturnType<Program['start']> {
+  const untilEof = ['bash', '-c', '"$@" >/dev/null & read -r; kill $!', name];
+  const { child } = await testbed.client.start([...untilEof, ...command]);
+  return async () => {
+    child.stdin.end();
+    if ((await child).failed) throw new Error(`${name} exited early; see its error output above`);
+  };
+}
+
 /** A load with the protocol of test/guests/small/pool.h. */
 export function writer(command: string, port = SERVICE_PORT): Program {
   return {
@@ -42,10 +64,7 @@ export function writer(command: string, port = SERVICE_PORT): Program {
       await tell(guest, port, `${command} ${steps}`);
       return () => tell(guest, port, 'rest');
     },
-    counts: (guest, { rounds, measured_ms }) => {
-      const later = Array.from({ length: rounds }, () => [`sleep:${measured_ms}`, 'written']);
-      return tell(guest, port, 'written', ...later.flat());
-    },
+    counts: counter(port, 'written'),
   };
 }
 
@@ -74,14 +93,9 @@ export async function fillRedis(guest: Guest): Promise<void> {
 /** Overwrites random keys. Deep pipelines keep Redis busy while its replies wait for a checkpoint. */
 export const REDIS: Program = {
   isCalibrated: false,
-  start: async ({ testbed, address }) => {
+  start: ({ testbed, address }) => {
     const load = ['-t', 'set', '-r', REDIS_KEYS, '-d', REDIS_VALUE_BYTES, '-c', 16, '-P', 64, '-n', 2e9];
-    const untilEof = ['bash', '-c', 'redis-benchmark "$@" >/dev/null & read -r; kill $!', 'redis'];
-    const { child } = await testbed.client.start([...untilEof, '-h', address, ...load.map(String)]);
-    return async () => {
-      child.stdin.end();
-      if ((await child).failed) throw new Error('redis-benchmark exited early; see its error output above');
-    };
+    return startClient(testbed, 'redis-benchmark', ['redis-benchmark', '-h', address, ...load.map(String)]);
   },
   counts: (guest, { rounds, measured_ms }) =>
     repeated(rounds + 1, async (round) => {

@@ -1,8 +1,9 @@
 // Runs a guest unprotected and then with each tracker strategy. The columns run in turn, which saves memory.
 import type { BenchmarkRunner } from '../runner.js';
 import type { Settings } from '../settings.js';
+import { bootWithDisks, createPlainDisk } from '../testbed/disks.js';
 import { addressOf, macOf, type Machine } from '../testbed/machine.js';
-import { Pair, guestIsUp } from '../testbed/pair.js';
+import { guestIsUp, type Pair } from '../testbed/pair.js';
 import { PlainGuest } from '../testbed/plain-guest.js';
 import type { Testbed } from '../testbed/testbed.js';
 import type { PreparedMachine } from './guests.js';
@@ -47,7 +48,9 @@ export async function withUnprotected<T>(
 ): Promise<T> {
   const address = addressOf(machine.number + 1);
   const mac = macOf(machine.number + 1);
-  const plain = await PlainGuest.start(testbed, { name: `p${machine.name}`, host: 'n1', like, address, mac });
+  const disk = await createPlainDisk(testbed.run, machine);
+  const name = `p${machine.name}`;
+  const plain = await PlainGuest.start(testbed, { name, host: 'n1', like, address, mac, disk });
   try {
     await guestIsUp(testbed, address);
     await prepare({ testbed, address });
@@ -65,7 +68,7 @@ export async function runInTurn<T>(
 ): Promise<void> {
   let reference: T | undefined;
   for (const column of strategies) {
-    const pair = await step(`boot, ${column}`, () => Pair.boot(testbed, withStrategy(machine, column)));
+    const pair = await step(`boot, ${column}`, () => bootWithDisks(testbed, withStrategy(machine, column)));
     if (!pair) return;
     try {
       const { accel, qemu_pid } = await pair.primary.status();

@@ -39,4 +39,6 @@ export function recordFigures(results: Results, parts: readonly Part[]): void {
     results.figure('large_pause_ratio', Math.max(...pauses));
   const work = outcomeOf('large-8gib')?.work_ratio;
   if (work) results.figure('large_work_ratio', work.median);
+  const database = outcomeOf('large-postgres')?.work_ratio;
+  if (database) results.figure('large_postgres_work_ratio', database.median);
 }

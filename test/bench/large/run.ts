@@ -7,7 +7,9 @@ import type { Testbed } from '../testbed/testbed.js';
 import { measureGuest } from './columns.js';
 import { GUESTS } from './guests.js';
 import { recordFigures } from './outcome.js';
-import { select } from './selection.js';
+import { measureRelease } from './release.js';
+import { RELEASE_PARTS, select } from './selection.js';
+import { measureTrackers } from './tracker.js';
 
 export async function measureLarge(testbed: Testbed, wanted: Arguments, reporter: Reporter): Promise<Run> {
   const runner = new BenchmarkRunner(reporter);
@@ -18,5 +20,8 @@ export async function measureLarge(testbed: Testbed, wanted: Arguments, reporter
     await measureGuest({ ...guest, testbed, runner, settings, quick, loads }, strategies);
   }
   recordFigures(runner.results, parts);
+  if (parts.includes('large-tracker')) await measureTrackers(testbed, runner, wanted, reporter);
+  for (const part of RELEASE_PARTS.filter((name) => parts.includes(name)))
+    await measureRelease({ testbed, runner, settings }, part);
   return runner;
 }

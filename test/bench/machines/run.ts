@@ -1,11 +1,11 @@
 // npm run bench -- --machines: the cost of a checkpoint by chipset, number of vCPUs, accelerator and QEMU version.
-import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { median } from 'simple-statistics';
 import type { Reporter } from '../../demo/reporter.js';
-import { LAST_RELEASE, LAST_RELEASE_DIR, LAST_RELEASE_SCRIPT } from '../../lab/last-release.js';
+import { LAST_RELEASE } from '../../lab/last-release.js';
 import { PROJECT } from '../../lab/project.js';
 import { isWanted, type Arguments } from '../arguments.js';
+import { releaseDist } from '../releases.js';
 import type { Results } from '../report/results.js';
 import { orderOf } from '../rounds.js';
 import type { Run } from '../run.js';
@@ -18,7 +18,6 @@ import { obstacleOf, qemuVersionOf, type Platform } from './platform.js';
 import { VCPUS, sleepsPerVcpu, type MachineCost } from './table.js';
 
 const DIST = join(PROJECT, 'dist');
-const RELEASE_DIST = join(PROJECT, LAST_RELEASE_DIR, 'dist');
 
 interface Context {
   readonly testbed: Testbed;
@@ -68,9 +67,7 @@ async function compareWithRelease({
   results,
   progress,
 }: Context): Promise<void> {
-  if (!existsSync(RELEASE_DIST))
-    throw new Error(`${RELEASE_DIST} does not exist; run bash ${LAST_RELEASE_SCRIPT}`);
-  const release = { label: `release ${LAST_RELEASE}`, dist: RELEASE_DIST, costs: [] as CheckpointCost[] };
+  const release = { label: `release ${LAST_RELEASE}`, dist: releaseDist(), costs: [] as CheckpointCost[] };
   const current = { label: 'this build', dist: DIST, costs: [] as CheckpointCost[] };
   for (let round = 0; round < settings.rounds; round += 1) {
     for (const { label, dist, costs } of orderOf([release, current], round)) {

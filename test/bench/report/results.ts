@@ -1,6 +1,7 @@
 // Collects the benchmark metrics and detail rows.
 import type { BulkOutcome } from '../bulk/outcome.js';
 import type { Outcome } from '../heavy/outcome.js';
+import type { Collection } from '../large/collections.js';
 import type { LargeOutcome } from '../large/outcome.js';
 import type { MachineCost } from '../machines/table.js';
 import { ratios, summarize, type Summary } from '../statistics.js';
@@ -28,6 +29,7 @@ export class Results {
   readonly comparisons: Comparison[] = [];
   readonly heavy: Outcome[] = [];
   readonly large: LargeOutcome[] = [];
+  readonly collections: Collection[] = [];
   readonly bulk: BulkOutcome[] = [];
   readonly machines: MachineCost[] = [];
   /** The accelerator of the guests, once one has run. */

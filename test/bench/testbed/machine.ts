@@ -19,6 +19,8 @@ export interface Machine {
   readonly number: number;
   /** Set if the guest has a disk with a file system. That is the database guest's root, unless `data_image` is set. */
   readonly disk_mode?: 'shared' | 'replicated';
+  /** Enlarges the database guest's root file system to this size. */
+  readonly root_gib?: number;
   /** The raw image from which the disks are copied. The guest then runs from its initrd. */
   readonly data_image?: string;
   /** The file in test/bench/layouts that defines its devices. */

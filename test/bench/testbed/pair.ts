@@ -8,6 +8,7 @@ import type { Testbed } from './testbed.js';
 
 const BOOT_TIMEOUT_MS = 180_000;
 const PROBE_TIMEOUT_MS = 3000;
+const IDLE_EPOCH_AGE_MS = 10_000;
 
 export class Pair {
   readonly address: string;
@@ -142,6 +143,14 @@ export class Pair {
     const result = await load();
     const after = await this.#sample();
     return { result, window: windowOf(before, after) };
+  }
+
+  /** Like `during`, for work on another guest. This guest takes hardly any checkpoints meanwhile. */
+  async idleDuring<T>(work: () => Promise<T>): Promise<{ result: T; window: Window }> {
+    const { control } = this.#primary;
+    const { limits } = await specOf({ machine: this.#machine, host: 'n1', run: this.#testbed.run });
+    await control.setLimits({ ...limits, max_epoch_age_ms: IDLE_EPOCH_AGE_MS });
+    return this.during(work).finally(() => control.setLimits(limits));
   }
 
   async #sample(): Promise<Sample> {

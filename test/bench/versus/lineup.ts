@@ -106,7 +106,8 @@ function coloGuest(colo: ColoGuest, name: Colo): Guest {
 const IDLE_DISK_BYTES = 16 << 20;
 
 /** The layout has a disk, so a guest that runs from RAM gets an empty one. */
-async function withIdleDisk({ run }: Testbed, machine: Machine): Promise<Machine> {
+export async function withDisk({ run }: Testbed, machine: Machine): Promise<Machine> {
+  if (machine.disk_mode !== undefined) return machine;
   const data_image = join(run, 'idle.img');
   await writeFile(data_image, Buffer.alloc(IDLE_DISK_BYTES));
   return { ...machine, disk_mode: 'replicated', data_image };
@@ -115,7 +116,7 @@ async function withIdleDisk({ run }: Testbed, machine: Machine): Promise<Machine
 export async function bootLineup(testbed: Testbed, options: LineupOptions): Promise<Lineup> {
   const { contenders, prepare, say } = options;
   const usesDisk = options.machine.disk_mode !== undefined;
-  const machine = usesDisk ? options.machine : await withIdleDisk(testbed, options.machine);
+  const machine = await withDisk(testbed, options.machine);
   const fixture = await Fixture.set(testbed, machine, {
     ...{ sync_mode: undefined, withSolo: false, withoutMirror: true, say },
     ...(!usesDisk && { diskAnswers: () => Promise.resolve(true) }),

@@ -10,7 +10,7 @@ import type { Settings } from '../settings.js';
 import type { Testbed } from '../testbed/testbed.js';
 
 const IMAGE = join(PROJECT, 'cache/guest-disk');
-const PGBENCH = '/usr/lib/postgresql/15/bin/pgbench';
+export const PGBENCH = '/usr/lib/postgresql/15/bin/pgbench';
 export const PSQL = '/usr/lib/postgresql/15/bin/psql';
 const CLIENTS = 4;
 const MARGIN_MS = 60_000;
