@@ -128,6 +128,13 @@ enum Tool {
         #[arg(long, value_name = "FAULT")]
         inject: Option<selftest::Fault>,
     },
+    /// Measure the pause under scattered writes, for `kemari selftest --pause`. Prints one JSON object per line.
+    MeasurePause {
+        /// The specification of the first engine. Its firmware and its first disk must not exist yet.
+        first: PathBuf,
+        /// The specification of the second engine.
+        second: PathBuf,
+    },
 }
 
 fn print_copies(directory: &Path) -> Result<(), Box<dyn std::error::Error>> {
@@ -182,6 +189,9 @@ fn run_tool(tool: Tool) -> ExitCode {
             second,
             inject,
         } => selftest::run([&first, &second], inject)
+            .map(|()| ExitCode::SUCCESS)
+            .map_err(|error| report::chain(&error)),
+        Tool::MeasurePause { first, second } => selftest::scatter::run([&first, &second])
             .map(|()| ExitCode::SUCCESS)
             .map_err(|error| report::chain(&error)),
         Tool::Console { socket } => match client::attach(&socket) {

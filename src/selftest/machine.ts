@@ -47,6 +47,15 @@ export async function defaultVm(): Promise<Vm> {
   return { ...requireVm(report, name), interfaces: [] };
 }
 
+export type Size = Pick<Vm, 'memory_mib' | 'vcpus'>;
+/** What the test guest needs. */
+export const SMALLEST: Size = { memory_mib: 32, vcpus: 3 };
+
+/** The domain's size, unless the test guest needs more. */
+export function sizeLike({ memory_mib, vcpus }: Size): Size {
+  return { memory_mib: Math.max(memory_mib, SMALLEST.memory_mib), vcpus: Math.max(vcpus, SMALLEST.vcpus) };
+}
+
 export interface TestMachine {
   readonly vm: Vm;
   /** The size of each blank image that the caller must create, by path. The engine creates the guest's own files. */
@@ -83,7 +92,7 @@ function attachmentOf({ virtio, properties }: Attachment): Attachment {
  *
  * @throws AgentError bad-config
  */
-export function testMachine(domain: Vm, folder: string): TestMachine {
+export function testMachine(domain: Vm, folder: string, size: Size = SMALLEST): TestMachine {
   const bus = chipsetOf(domain.machine) === 'q35' ? 'pcie.0' : 'pci.0';
   const at = (slot: number): Attachment => ({
     virtio: 'legacy',
@@ -126,7 +135,7 @@ export function testMachine(domain: Vm, folder: string): TestMachine {
     ...{ accel, emulator, machine, cpu, hpet, rng, video, devices, options },
     ...(required_cpu_features && { required_cpu_features }),
     ...{ on_watchdog: domain.on_watchdog, on_crash: domain.on_crash, qemu_arguments },
-    ...{ name: 'selftest', uuid: randomUUID(), memory_mib: 32, vcpus: 3 },
+    ...{ name: 'selftest', uuid: randomUUID(), ...size },
     ...{ max_vcpus: undefined, topology: undefined, console_log: undefined, vnc: undefined },
     ...{ firmware: join(folder, 'firmware.bin'), kernel: undefined, initrd: undefined, cmdline: '' },
     nvram: nvram && { ...nvram, format: 'raw' },

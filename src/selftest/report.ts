@@ -23,6 +23,18 @@ const results = v.object({
 });
 export type Results = v.InferOutput<typeof results>;
 
+/** The measurement of `--pause`. Its guest can get another tracker than the small guest of the checks. */
+export const scatteredWrites = v.object({
+  memory_mib: v.number(),
+  vcpus: v.number(),
+  tracker: v.string(),
+  tracker_reason: text,
+  pages_per_s: v.number(),
+  pause_us: quantiles.wrapped,
+  reply_us: quantiles.wrapped,
+});
+export type ScatteredWrites = v.InferOutput<typeof scatteredWrites>;
+
 export function parseResults(json: string): Results {
   return v.parse(results, JSON.parse(json));
 }
@@ -54,6 +66,7 @@ export interface Report extends Subject, Partial<NonNullable<Results['selection'
   readonly seconds: number;
   readonly checks: readonly CheckReport[];
   readonly figures: Results['figures'];
+  readonly scattered_writes?: ScatteredWrites;
 }
 
 /** Fails a test that fell back to emulation although KVM has passed on this host, as after a bad update. */
@@ -85,14 +98,34 @@ const MARK = { passed: 'ok  ', warning: 'WARN', failed: 'FAIL', skipped: 'skip' 
 
 type Quantiles = Results['figures']['pause_us'];
 
+function duration({ p50, p99 }: NonNullable<Quantiles>): string {
+  const ms = (us: number): string => `${(us / 1000).toFixed(2)} ms`;
+  return `${ms(p50)} (99%: ${ms(p99)})`;
+}
+
 function comparison(value: Quantiles, base: Quantiles, name: string): string | undefined {
-  if (!value || !base) return undefined;
-  const ms = (us: number) => `${(us / 1000).toFixed(2)} ms`;
-  return `${ms(value.p50)} (99%: ${ms(value.p99)}); ${name} ${ms(base.p50)} (99%: ${ms(base.p99)})`;
+  return value && base ? `${duration(value)}; ${name} ${duration(base)}` : undefined;
 }
 
 function withReason(name: string | undefined, reason: string | null | undefined): string | undefined {
   return name && (reason ? `${name} (${reason})` : name);
+}
+
+function table(rows: Record<string, string | null | undefined>): string[] {
+  return Object.entries(rows).flatMap(([name, value]) => (value ? [`${name.padEnd(12)} ${value}`] : []));
+}
+
+function describeScatteredWrites(measured: ScatteredWrites): string[] {
+  const { memory_mib, vcpus, pages_per_s } = measured;
+  return [
+    `A guest with ${memory_mib} MiB and ${vcpus} vCPUs wrote ${pages_per_s} scattered pages per second:`,
+    ...table({
+      tracker: withReason(measured.tracker, measured.tracker_reason),
+      pause: duration(measured.pause_us),
+      reply: duration(measured.reply_us),
+    }),
+    '',
+  ];
 }
 
 export function describeReport(report: Report): string {
@@ -116,8 +149,9 @@ export function describeReport(report: Report): string {
       ...(remedy === undefined ? [] : [`      do: ${remedy}`]),
     ]),
     '',
-    ...Object.entries(rows).flatMap(([name, value]) => (value ? [`${name.padEnd(12)} ${value}`] : [])),
+    ...table(rows),
     '',
+    ...(report.scattered_writes ? describeScatteredWrites(report.scattered_writes) : []),
     `The selftest ${report.result} in ${report.seconds} s: ${counts.join(', ')}.`,
   ];
   return `${lines.map(printable).join('\n')}\n`;

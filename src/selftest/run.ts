@@ -1,4 +1,4 @@
-// Prepares two nodes in a temporary directory, and runs `kemari-engine selftest` on them.
+// Prepares two nodes in a temporary directory, and runs a test of `kemari-engine` on them.
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { execa } from 'execa';
@@ -10,13 +10,21 @@ import { makeSyncKey } from '../config/sync-key.js';
 import type { Vm } from '../domain/vm.js';
 import { readParameters, type ParameterValues } from '../pacemaker/parameters.js';
 import type { Fault } from './checks.js';
-import { testMachine } from './machine.js';
+import { SMALLEST, testMachine, type Size } from './machine.js';
 import { parseResults, type Results } from './report.js';
 
 export interface Job {
   readonly domain: Vm;
   readonly tracker: ParameterValues['tracker'];
   readonly fault: Fault | undefined;
+}
+
+/** A subcommand of the engine that takes the two specifications. */
+interface Tool {
+  readonly words: readonly string[];
+  readonly size: Size;
+  /** Receives each line of the output. An error ends the tool. */
+  readonly onLine?: (line: string) => Promise<void>;
 }
 
 /** The loopback addresses belong to the test's own network namespace. */
@@ -26,8 +34,13 @@ const NODES = [
 ] as const;
 
 /** Returns the paths of the two specifications. All parameters have their defaults, except for the ack timeout. */
-async function prepare({ domain, tracker }: Job, folder: string, libraries: string): Promise<string[]> {
-  const { vm, blanks } = testMachine(domain, folder);
+async function prepare(
+  { domain, tracker }: Job,
+  size: Size,
+  folder: string,
+  libraries: string,
+): Promise<string[]> {
+  const { vm, blanks } = testMachine(domain, folder, size);
   for (const [path, bytes] of blanks) await writeFile(path, Buffer.alloc(bytes));
   const key = join(folder, 'sync.key');
   await makeSyncKey(key, false);
@@ -52,8 +65,22 @@ async function prepare({ domain, tracker }: Job, folder: string, libraries: stri
   return await Promise.all(specs);
 }
 
-/** Leaves no file and no process behind. @throws AgentError if the test cannot run or is cancelled */
+/** Runs all checks. @throws AgentError if the test cannot run or is cancelled */
 export async function runSelftest(job: Job, env: Environment, signal: AbortSignal): Promise<Results> {
+  const inject = job.fault === undefined ? [] : ['--inject', job.fault];
+  return parseResults(await runEngine(job, { words: ['selftest', ...inject], size: SMALLEST }, env, signal));
+}
+
+/**
+ * Returns the last line of the tool's output. Leaves no file and no process behind.
+ * @throws AgentError if the tool fails or is cancelled
+ */
+export async function runEngine(
+  job: Job,
+  tool: Tool,
+  env: Environment,
+  signal: AbortSignal,
+): Promise<string> {
   // /tmp is often a tmpfs, which has no O_DIRECT before Linux 6.6.
   const parent = resolve(env['TMPDIR'] || '/var/tmp');
   const folder = await mkdtemp(join(parent, 'kemari-selftest-')).catch((error: unknown) => {
@@ -61,9 +88,8 @@ export async function runSelftest(job: Job, env: Environment, signal: AbortSigna
     throw new AgentError('missing-requirement', message, { cause: error });
   });
   try {
-    const specs = await prepare(job, folder, libraryDir(env));
-    const inject = job.fault === undefined ? [] : ['--inject', job.fault];
-    const result = await execa(enginePath(env), ['selftest', ...inject, ...specs], {
+    const specs = await prepare(job, tool.size, folder, libraryDir(env));
+    const child = execa(enginePath(env), [...tool.words, ...specs], {
       reject: false,
       stdin: 'ignore',
       cancelSignal: signal,
@@ -71,9 +97,19 @@ export async function runSelftest(job: Job, env: Environment, signal: AbortSigna
       // The process ends with this one. execa's own cleanup would install signal handlers.
       cleanup: false,
     });
+    let last = '';
+    for await (const line of child) {
+      last = line;
+      await tool.onLine?.(line).catch((error: unknown) => {
+        // Leaving the loop waits for the end of the child.
+        child.kill('SIGKILL');
+        throw error;
+      });
+    }
+    const result = await child;
     if (signal.aborted || result.signal === 'SIGINT') throw new AgentError('refused', 'cancelled');
     if (result.failed) throw new AgentError('engine-failed', result.stderr || String(result.shortMessage));
-    return parseResults(result.stdout);
+    return last;
   } finally {
     await rm(folder, { recursive: true, force: true, maxRetries: 3 });
   }

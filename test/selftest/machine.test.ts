@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { testMachine } from '../../src/selftest/machine.js';
+import { sizeLike, testMachine } from '../../src/selftest/machine.js';
 import { readDomain } from '../fixtures/read-domain.js';
 
 const DOMAIN = `<domain type='kvm'><name>vm1</name><uuid>6f1c1d2e-3a4b-4c5d-8e6f-7a8b9c0d1e2f</uuid>
@@ -38,6 +38,15 @@ test('the machine refers to no file, network, identity or host setting of the do
   expect(JSON.stringify(vm)).not.toMatch(/private|vm1|6f1c1d2e|52:54:00|"\/(?!scratch)/);
   expect(vm.vnc).toBeUndefined();
   expect([domain.host_tuning === undefined, vm.host_tuning === undefined]).toEqual([false, true]);
+});
+
+test("a measurement has the domain's size, but at least what the test guest needs", () => {
+  expect(vm).toMatchObject({ memory_mib: 32, vcpus: 3 });
+  expect(testMachine(domain, '/scratch', sizeLike(domain)).vm).toMatchObject({
+    memory_mib: 65_536,
+    vcpus: 8,
+  });
+  expect(sizeLike({ memory_mib: 16, vcpus: 1 })).toEqual({ memory_mib: 32, vcpus: 3 });
 });
 
 test('the machine queues the ticks of the PIT, even if the domain discards them', () => {

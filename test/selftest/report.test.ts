@@ -26,6 +26,21 @@ test('a skipped check neither passes nor fails the test', () => {
   expect(text).toContain('The selftest passed in 9 s: 24 passed, 0 failed, 1 skipped.');
 });
 
+test('the measurement of a large guest names its own tracker', () => {
+  const scattered_writes = {
+    ...{ memory_mib: 8192, vcpus: 4, tracker: 'kvm-log', tracker_reason: null, pages_per_s: 19_990 },
+    ...{ pause_us: { p50: 1250, p99: 3000, max: 9000 }, reply_us: { p50: 2500, p99: 6000, max: 9900 } },
+  };
+  const text = describeReport({ ...report(PASSED), tracker: 'pagemap-scan', scattered_writes });
+  expect(text).toContain(`tracker      pagemap-scan
+
+A guest with 8192 MiB and 4 vCPUs wrote 19990 scattered pages per second:
+tracker      kvm-log
+pause        1.25 ms (99%: 3.00 ms)
+reply        2.50 ms (99%: 6.00 ms)
+`);
+});
+
 test('a warning has a remedy, but does not fail the test', () => {
   const detail = 'a load changes MSR 0x140';
   const text = describeReport(report({ ...PASSED, 'kvm-state': { result: 'warning', detail } }));

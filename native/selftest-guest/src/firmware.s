@@ -26,6 +26,7 @@ KEMARI_SELFTEST_FIRMWARE:
 .set .LDISK_AVAILABLE, 0x604        # for each queue, the address of its available index
 .set .LRX_AVAILABLE, 0x608
 .set .LTX_AVAILABLE, 0x60c
+.set .LLOW_PAGES, 0x610             # the RAM below 4 GiB
 .set .LDISK_HEADER, 0x700
 .set .LDISK_STATUS, 0x710
 .set .LWRITE_BUFFER, 0x800
@@ -43,6 +44,10 @@ KEMARI_SELFTEST_FIRMWARE:
 .set .LDISK_RING, 0x8000
 .set .LRX_RING, 0x10000
 .set .LTX_RING, 0x18000
+.set .LPAGE_DIRECTORIES, 0x20000    # the three levels of PAE paging
+.set .LPAGE_DIRECTORY, 0x21000
+.set .LPAGE_TABLE, 0x22000
+.set .LWINDOW, 0x200000             # the virtual address of that table's first page
 .set .LSMI_ENTRY, 0x38000
 .set .LUSED, 0x1000                 # from the available index to the used index, with 256 to 1,024 descriptors
 .set .LHOT_PAGES, 0x100000
@@ -175,6 +180,7 @@ KEMARI_SELFTEST_FIRMWARE:
     install .LPIT, .Lpit
     install .LNIC, .Lnic
     call .Lprepare_timer
+    call .Lprepare_paging
     begin_step .LINIT
     start_vcpu 1, 0x1000
     await_step .LINIT
@@ -539,6 +545,7 @@ KEMARI_SELFTEST_FIRMWARE:
     mov .LMESSAGE+4, %al
     mov %al, .LLOAD
     mov %ecx, .LSEQUENCE
+    call .Lwrite_pages
 1:  mov ${STATUS}, %si
     mov $(.LMESSAGE+{MESSAGE_BYTES}-{STATUS_BYTES}), %di
     mov $({STATUS_BYTES}/4), %cx
@@ -552,6 +559,58 @@ KEMARI_SELFTEST_FIRMWARE:
 .Lforeign:
     orb $1, .LETHERNET+6            # a bridge drops a frame from a multicast address
     ret
+
+# Reads the size of RAM, and maps the first 2 MiB to themselves.
+.Lprepare_paging:
+    xor %eax, %eax
+    out_to 0x70, 0x35, %al          # CMOS: the RAM between 16 MiB and 4 GiB, in units of 64 KiB
+    in $0x71, %al
+    mov %al, %ah
+    out_to 0x70, 0x34, %al
+    in $0x71, %al
+    shl $4, %eax
+    add $0x1000, %eax
+    mov %eax, .LLOW_PAGES
+    mov $.LPAGE_DIRECTORIES, %ebx
+    movl $(.LPAGE_DIRECTORY+1), %fs:(%ebx)
+    mov $.LPAGE_DIRECTORY, %ebx
+    movl $0xe3, %fs:(%ebx)          # present, writable, accessed, dirty and large
+    movl $(.LPAGE_TABLE+0x23), %fs:8(%ebx)
+    ret
+
+# Performs the PageWrites of the request. It maps one page after the other into the window.
+.Lwrite_pages:
+    mov .LMESSAGE+6, %cx
+    test %cx, %cx
+    jz 3f
+    mov $.LPAGE_DIRECTORIES, %eax
+    mov %eax, %cr3
+    mov $0x20, %eax                 # PAE
+    mov %eax, %cr4
+    mov %cr0, %edi
+    mov %edi, %eax
+    or $0x80000001, %eax            # paging and protected mode
+    mov %eax, %cr0
+    mov $.LPAGE_TABLE, %ebx
+    mov $.LWINDOW, %ebp
+    mov .LMESSAGE+8, %esi
+1:  mov %esi, %eax
+    cmp .LLOW_PAGES, %eax
+    jb 2f
+    sub .LLOW_PAGES, %eax
+    add $0x100000, %eax             # the remaining RAM starts at 4 GiB
+2:  xor %edx, %edx
+    shld $12, %eax, %edx
+    shl $12, %eax
+    or $0x63, %al
+    mov %eax, %fs:(%ebx)
+    mov %edx, %fs:4(%ebx)
+    invlpg %fs:(%ebp)
+    incl %fs:(%ebp)
+    add .LMESSAGE+12, %esi
+    loop 1b
+    mov %edi, %cr0
+3:  ret
 
 # Gives fs access to all addresses, and enables the local APIC. The other segments have been 0 since the reset.
 .Lprepare_vcpu:

@@ -3,10 +3,11 @@
 //! | vCPU | Work |
 //! |---|---|
 //! | 0 | Writes RAM and video memory, and uses the disk. Causes one interrupt after another, and stops for good if one is lost |
-//! | 1 | Handles these interrupts and the PIT's, and answers each [`Request`] |
+//! | 1 | Handles these interrupts and the PIT's, and answers each [`Request`] after its [`PageWrites`] |
 //! | 2 | Starts again at each INIT from vCPU 0 |
 //!
-//! The guest stays in real mode, because some nested hosts can run nothing else under KVM.
+//! The guest stays in real mode, because some nested hosts can run nothing else under KVM. It enables paging only for
+//! [`PageWrites`], which must reach the RAM above 4 GiB.
 
 use std::arch::global_asm;
 
@@ -14,7 +15,7 @@ use std::arch::global_asm;
 pub const PORT: u16 = 7;
 /// The size of a request and of its reply.
 pub const MESSAGE_BYTES: usize = REQUEST_BYTES + STATUS_BYTES;
-const REQUEST_BYTES: usize = 8;
+const REQUEST_BYTES: usize = 16;
 
 /// Guest address of the [`Status`].
 pub const STATUS: usize = 0x500;
@@ -96,7 +97,7 @@ unsafe extern "C" {
     safe static KEMARI_SELFTEST_FIRMWARE: [u8; 0x10000];
 }
 
-/// The image for a machine with 32 MiB of RAM. Its NIC and its disk are legacy virtio devices in these slots of the root bus.
+/// The image for a machine with at least 32 MiB of RAM. Its NIC and its disk are legacy virtio devices in these slots of the root bus.
 pub fn firmware(nic_slot: u8, disk_slot: u8) -> Vec<u8> {
     let mut image = KEMARI_SELFTEST_FIRMWARE.to_vec();
     image[SLOTS..SLOTS + 2].copy_from_slice(&[nic_slot, disk_slot]);
@@ -121,6 +122,17 @@ pub enum Load {
     Writing,
 }
 
+/// Pages that the guest changes at equal distances. It increments the first word of each.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct PageWrites {
+    /// The number of the first page. The numbers count RAM only, and skip the hole below 4 GiB.
+    pub first: u32,
+    /// The distance in pages.
+    pub stride: u32,
+    /// The number of pages.
+    pub count: u16,
+}
+
 /// The payload of a datagram to the guest.
 #[derive(Debug, Clone, Copy)]
 pub struct Request {
@@ -128,6 +140,8 @@ pub struct Request {
     pub sequence: u32,
     /// The load from now on.
     pub load: Load,
+    /// What the guest writes before it replies.
+    pub pages: PageWrites,
 }
 
 impl Request {
@@ -136,6 +150,9 @@ impl Request {
         let mut message = [0; MESSAGE_BYTES];
         message[..4].copy_from_slice(&self.sequence.to_le_bytes());
         message[4] = self.load as u8;
+        message[6..8].copy_from_slice(&self.pages.count.to_le_bytes());
+        message[8..12].copy_from_slice(&self.pages.first.to_le_bytes());
+        message[12..16].copy_from_slice(&self.pages.stride.to_le_bytes());
         message
     }
 

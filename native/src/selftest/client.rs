@@ -6,7 +6,7 @@ use std::net::UdpSocket;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use kemari_selftest_guest::{Load, MESSAGE_BYTES, PORT, Request, Status};
+use kemari_selftest_guest::{Load, MESSAGE_BYTES, PORT, PageWrites, Request, Status};
 
 use super::results::{Blame, Check, Outcome};
 use super::wait::GUEST_TIMEOUT;
@@ -56,6 +56,7 @@ impl Client {
         let request = Request {
             sequence: 0,
             load: Load::Idle,
+            pages: PageWrites::default(),
         };
         Ok(Self {
             socket,
@@ -66,9 +67,27 @@ impl Client {
 
     /// Sends the next request. The previous one must have its reply.
     pub(super) fn send(&mut self, load: Load, check: Check) -> Outcome {
-        let sequence = self.request.sequence + 1;
-        self.request = Request { sequence, load };
+        self.send_with(load, PageWrites::default(), check)
+    }
+
+    fn send_with(&mut self, load: Load, pages: PageWrites, check: Check) -> Outcome {
+        self.request = Request {
+            sequence: self.request.sequence + 1,
+            load,
+            pages,
+        };
         self.transmit(check)
+    }
+
+    /// The number of the last request.
+    pub(super) fn sequence(&self) -> u32 {
+        self.request.sequence
+    }
+
+    /// Makes the otherwise idle guest write `pages`, and waits for its reply.
+    pub(super) fn write_pages(&mut self, pages: PageWrites, check: Check) -> Outcome {
+        self.send_with(Load::Idle, pages, check)?;
+        self.receive(check).map(drop)
     }
 
     fn transmit(&self, check: Check) -> Outcome {

@@ -5,6 +5,7 @@ use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{self, Child, Stdio};
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use serde_json::Value;
@@ -17,6 +18,8 @@ use crate::spec::Spec;
 use crate::sys::process::spawn_bound;
 
 const LOG: &str = "engine.log";
+/// What each GiB of RAM adds to the time for a start, a command or an initial sync.
+const TIMEOUT_PER_GIB: Duration = Duration::from_secs(10);
 
 /// Dropping it kills the process, and the kernel then kills its QEMU.
 pub(super) struct Engine {
@@ -42,7 +45,7 @@ impl Engine {
             spec_path: spec_path.to_owned(),
             child: spawn_bound(command, &[]).blame(Check::Protection)?,
         };
-        wait::until(ENGINE_TIMEOUT, || {
+        wait::until(engine.timeout(), || {
             let has_exited = !matches!(engine.child.try_wait(), Ok(None));
             Ok(
                 (has_exited || UnixStream::connect(&engine.spec.control_socket).is_ok())
@@ -50,6 +53,10 @@ impl Engine {
             )
         })?;
         Ok(engine)
+    }
+
+    fn timeout(&self) -> Duration {
+        ENGINE_TIMEOUT + TIMEOUT_PER_GIB * (self.spec.machine.memory_mib >> 10)
     }
 
     /// Kills the engine, as a failure of its host would.
@@ -100,8 +107,22 @@ impl Engine {
     }
 
     pub(super) fn await_state(&self, state: State, check: Check) -> Outcome {
-        let is_reached = || Ok((self.status(check)?.state == state).then_some(()));
-        if wait::until(ENGINE_TIMEOUT, is_reached)?.is_some() {
+        self.await_state_with(state, check, |_| Ok(()))
+    }
+
+    /// `observe` receives each status during the wait.
+    pub(super) fn await_state_with(
+        &self,
+        state: State,
+        check: Check,
+        mut observe: impl FnMut(&Status) -> Outcome,
+    ) -> Outcome {
+        let is_reached = || {
+            let status = self.status(check)?;
+            observe(&status)?;
+            Ok((status.state == state).then_some(()))
+        };
+        if wait::until(self.timeout(), is_reached)?.is_some() {
             return Ok(());
         }
         let status = self.status(check)?;
@@ -115,7 +136,7 @@ impl Engine {
 
     fn request(&self, command: Command) -> io::Result<messages::Outcome> {
         let mut stream = UnixStream::connect(&self.spec.control_socket)?;
-        stream.set_read_timeout(Some(ENGINE_TIMEOUT))?;
+        stream.set_read_timeout(Some(self.timeout()))?;
         let request = serde_json::to_string(&Request { id: 1, command })? + "\n";
         stream.write_all(request.as_bytes())?;
         let mut line = String::new();

@@ -5,6 +5,8 @@
 //!  2. client ── bridge ─┬─ engine ── QEMU  pair.rs uses the control sockets of two engine processes
 //!                       └─ engine ── QEMU
 //! ```
+//! [`scatter`] uses the second layout with a large guest.
+//!
 //! The test injects each [`Fault`] from the outside. An engine that runs a VM contains no code for them.
 
 mod assumptions;
@@ -18,6 +20,7 @@ mod kvm_state;
 mod pair;
 pub mod ram;
 mod results;
+pub mod scatter;
 mod test_guest;
 mod wait;
 
@@ -48,16 +51,7 @@ const CHECKPOINTS_MIN: usize = 4;
 /// # Errors
 /// Fails only if the test cannot be set up. A failed check is part of the results.
 pub fn run(specs: [&Path; 2], fault: Option<Fault>) -> io::Result<()> {
-    // The engines and each QEMU end with this process in the same way.
-    set_parent_process_death_signal(Some(Signal::KILL))?;
-    let mut spec = Spec::read(specs[0]).map_err(io::Error::other)?;
-    namespace::enter_private_network().map_err(|error| {
-        io::Error::other(format!(
-            "failed to create a network namespace ({error}): run the test as root, outside a container"
-        ))
-    })?;
-    client::create_network(&spec.machine.interfaces[0])?;
-    install(&spec)?;
+    let mut spec = set_up(specs[0])?;
     if fault == Some(Fault::NoPreload) {
         // The loader skips a file that is not a library.
         spec.preload.clone_from(&spec.machine.firmware);
@@ -68,6 +62,21 @@ pub fn run(specs: [&Path; 2], fault: Option<Fault>) -> io::Result<()> {
         .and_then(|()| pair::run(specs, fault, &mut results));
     results.note(outcome);
     writeln!(io::stdout(), "{}", serde_json::to_string(&results)?)
+}
+
+/// Enters a private network, and creates the files of the guest. Returns the specification at `path`.
+fn set_up(path: &Path) -> io::Result<Spec> {
+    // The engines and each QEMU end with this process in the same way.
+    set_parent_process_death_signal(Some(Signal::KILL))?;
+    let spec = Spec::read(path).map_err(io::Error::other)?;
+    namespace::enter_private_network().map_err(|error| {
+        io::Error::other(format!(
+            "failed to create a network namespace ({error}): run the test as root, outside a container"
+        ))
+    })?;
+    client::create_network(&spec.machine.interfaces[0])?;
+    install(&spec)?;
+    Ok(spec)
 }
 
 /// Creates the firmware and the first disk of `spec`. Never overwrites a file.

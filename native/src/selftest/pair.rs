@@ -82,7 +82,12 @@ pub(super) fn run(specs: [&Path; 2], fault: Option<Fault>, results: &mut Results
     pair.check_disk(results)
 }
 
-fn promote(engine: &Engine, mode: PromoteMode, generation: u64, check: Check) -> Outcome {
+pub(super) fn promote(
+    engine: &Engine,
+    mode: PromoteMode,
+    generation: u64,
+    check: Check,
+) -> Outcome {
     let command = Command::Promote {
         mode,
         generation,

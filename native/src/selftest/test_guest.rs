@@ -4,7 +4,9 @@ use std::error::Error;
 use std::time::{Duration, Instant};
 
 use kemari_guest_clock::HEADER_BYTES;
-use kemari_selftest_guest::{Load, MESSAGE_BYTES, PORT, Request, STATUS, STATUS_BYTES, Status};
+use kemari_selftest_guest::{
+    Load, MESSAGE_BYTES, PORT, PageWrites, Request, STATUS, STATUS_BYTES, Status,
+};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::results::{Blame, Check, Failure, Outcome};
@@ -92,7 +94,12 @@ impl TestGuest {
         let frame = &mut bytes[HEADER_BYTES..];
         frame[ETHERTYPE..][..2].copy_from_slice(&0x0800_u16.to_be_bytes());
         frame[DESTINATION_PORT..][..2].copy_from_slice(&PORT.to_be_bytes());
-        frame[PAYLOAD..].copy_from_slice(&Request { sequence, load }.encode());
+        let request = Request {
+            sequence,
+            load,
+            pages: PageWrites::default(),
+        };
+        frame[PAYLOAD..].copy_from_slice(&request.encode());
         (self.guest.deliver(&packet_of(0, &bytes))).blame(Check::Tap)?;
         Ok(sequence)
     }

@@ -113,10 +113,18 @@ export const setupCommands: readonly Command[] = [
         summary: `Prove that the test detects a fault: ${FAULTS.join(', ')}`,
       },
     ],
-    switches: [{ name: 'json', summary: 'Print one JSON object, for a bug report' }],
+    switches: [
+      {
+        name: 'pause',
+        summary:
+          "Also measure the pause with the VM's memory size and scattered writes; needs that memory twice",
+      },
+      { name: 'json', summary: 'Print one JSON object, for a bug report' },
+    ],
     examples: [
       ['kemari selftest', 'Run on each node, and again after an update of QEMU or the kernel'],
       ['kemari selftest /etc/kemari/vm1.xml', 'Test the hardware of one VM'],
+      ['kemari selftest --pause /etc/kemari/vm1.xml', 'Measure the pause of a guest of that size'],
     ],
     codes: [
       [0, 'Every check that applies to this host has passed.'],
@@ -128,6 +136,7 @@ export const setupCommands: readonly Command[] = [
           file: given.arguments[0],
           tracker: given.options.get('tracker')?.at(-1),
           inject: given.options.get('inject')?.at(-1),
+          pause: given.switches.has('pause'),
           json: given.switches.has('json'),
         },
         env,

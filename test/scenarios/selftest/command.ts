@@ -64,10 +64,11 @@ export async function domainFile(
   os: string,
   devices: string,
   cpu = 'Nehalem',
+  memory_mib = 512 << 10,
 ): Promise<string> {
   const file = join(await temporaryFolder(), 'vm1.xml');
   const xml = `<domain type='kvm'><name>vm1</name><uuid>6f1c1d2e-3a4b-4c5d-8e6f-7a8b9c0d1e2f</uuid>
-    <memory unit='GiB'>512</memory><vcpu>16</vcpu>
+    <memory unit='MiB'>${memory_mib}</memory><vcpu>16</vcpu>
     <os><type arch='x86_64' machine='${machine}'>hvm</type>${os}</os>
     <features><acpi/></features><cpu mode='custom'><model>${cpu}</model></cpu>
     <devices>${drive('disk', "dev='vda' bus='virtio'")}${devices}

@@ -68,6 +68,13 @@ describe('under nested KVM', { timeout: (HOST_VM_TIMEOUT_S + 60) * 1000 }, () =>
     expect(report).toMatchObject({ accel: 'kvm', tracker: 'kvm-log' });
   });
 
+  test('--pause measures a guest, whose writes need paging', async () => {
+    const file = await domainFile('pc-q35-7.2', '', '', 'qemu64', 96);
+    const line = `${INSTALL}; ${SELFTEST} --pause --tracker kvm-log ${file}`;
+    const report = await inHostVm(line, '--share', dirname(file));
+    expect(report).toMatchObject({ accel: 'kvm', scattered_writes: { memory_mib: 96, tracker: 'kvm-log' } });
+  });
+
   test('every check passes with the QEMU of the backports', async () => {
     const update = await downloadPackages('host-vm', 'qemu', BACKPORTED_QEMU);
     const report = await inHostVm(`${update}; ${INSTALL}; ${SELFTEST}`);

@@ -1,11 +1,13 @@
 // `kemari selftest` on this machine.
 import { readdir, readFile, writeFile } from 'node:fs/promises';
+import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { collectSelftestEvidence } from '../../../src/cli/selftest-evidence.js';
 import { examineSelftest } from '../../../src/doctor/examine-selftest.js';
-import { kvmProblem } from '../../../src/host/resources.js';
+import { availableMemoryMib, kvmProblem } from '../../../src/host/resources.js';
 import { FAULTS, type CheckId, type Fault } from '../../../src/selftest/checks.js';
+import type { Report } from '../../../src/selftest/report.js';
 import { waitFor } from '../../lab/wait-for.js';
 import {
   checksWith,
@@ -72,6 +74,38 @@ test("a machine type that QEMU lacks fails the start, with QEMU's message", asyn
   expect(exitCode).toBe(1);
 });
 
+// The engine fails the measurement unless the guest has written the last page of its RAM.
+test.for([
+  { machine: 'pc-q35-7.2', memory_mib: 4200 },
+  { machine: 'pc-i440fx-7.2', memory_mib: 301 },
+])('--pause measures a guest of $memory_mib MiB on $machine', async ({ machine, memory_mib }, context) => {
+  context.skip(((await availableMemoryMib()) ?? 0) < 2.5 * memory_mib + 2048, 'needs more memory');
+  const file = await domainFile(machine, '', '', 'Nehalem', memory_mib);
+  const { env, child } = await startSelftest('--json', '--pause', '--tracker', 'userfaultfd', file);
+  const { stdout, stderr, exitCode } = await child;
+  expect(exitCode, stderr).toBe(0);
+  // Without a terminal, the first line appears after ten seconds. The load runs for at least twice that time.
+  expect(stderr).toMatch(/^[a-zA-Z' ]+: \d+% \(.+ of .+\)$/m);
+  const measured = (JSON.parse(stdout) as Report).scattered_writes;
+  expect(measured).toMatchObject({ memory_mib, vcpus: 16, tracker: 'userfaultfd' });
+  for (const figure of [measured?.pages_per_s, measured?.pause_us.p50, measured?.reply_us.p50])
+    expect(figure).toBeGreaterThan(0);
+  await expectNothingLeft(env.TMPDIR);
+});
+
+test('--pause refuses a guest that the host cannot hold twice, before it starts anything', async () => {
+  const memory_mib = Math.ceil(totalmem() / 2 ** 21);
+  const { child } = await startSelftest(
+    '--pause',
+    await domainFile('pc-q35-7.2', '', '', 'Nehalem', memory_mib),
+  );
+  expect(await child).toMatchObject({
+    exitCode: 1,
+    stdout: '',
+    stderr: expect.stringContaining(`for a guest of ${memory_mib} MiB and its replica, but`) as string,
+  });
+});
+
 const DETECTED_BY: Record<Fault, CheckId[]> = {
   'no-preload': ['preload'],
   'missed-page': ['ram', 'scrub', 'switchover'],
@@ -104,6 +138,7 @@ test.for([
 test.for([
   [['--tracker', 'fast'], 'invalid --tracker "fast": use auto, '],
   [['--inject', 'fire'], 'invalid --inject "fire": use no-preload, '],
+  [['--pause'], "--pause needs a VM's size"],
   [['/nowhere/vm1.xml'], '/nowhere/vm1.xml does not exist'],
 ] as const)('%j is refused', async ([words, message]) => {
   const { child } = await startSelftest(...words);
