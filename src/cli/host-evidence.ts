@@ -24,6 +24,7 @@ import { listBridges } from '../host/links.js';
 import { findDefinedDomain } from '../host/libvirt.js';
 import { lacksAddress } from '../host/local-address.js';
 import { resolvePath } from '../host/mounts.js';
+import { readNumaNodes } from '../host/numa.js';
 import { hostProbes } from '../host/probes.js';
 import { isMachineDeprecated } from '../host/qemu.js';
 import { availableMemoryMib, kvmProblem } from '../host/resources.js';
@@ -92,6 +93,7 @@ export async function collectHostEvidence(
     trackers: engines.map(({ tracker, tracker_reason }) => ({ name: tracker, reason: tracker_reason })),
     kernel: release(),
     available_mib: await availableMemoryMib(),
+    numa_nodes: await readNumaNodes(),
     bridges: await listBridges().catch(messageOf),
     keys: new Map(await Promise.all([...keys].map(async (path) => [path, await keyProblem(path)] as const))),
     missing_addresses,
@@ -128,13 +130,17 @@ async function inspect({ id, environment }: VmSettings, engine: EngineStatus | u
       () => undefined,
       messageOf,
     );
+    const { memory_mib, vcpus, host_tuning } = vm;
     const defined = await findDefinedDomain('/', vm);
     return {
       libvirt: defined && {
         ...defined,
         is_config: (await resolvePath(defined.file)) === (await resolvePath(values.config)),
       },
-      ...{ id, is_running, config_error: undefined, file_error, memory_mib: vm.memory_mib },
+      ...{ id, is_running, config_error: undefined, file_error, memory_mib },
+      placement: vm.xen
+        ? undefined
+        : { id, config: values.config, memory_mib, vcpus, ...(host_tuning && { host_tuning }) },
       peak_mib: receivePeakMib(vm, values),
       xen: vm.xen && (await inspectXenVm(id, vm, engine)),
       qemu: vm.xen

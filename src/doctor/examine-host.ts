@@ -2,7 +2,9 @@
 import { shellWord } from '../common/shell-word.js';
 import type { FirewallBlock } from '../host/forwarding/probe.js';
 import type { DefinedDomain } from '../host/libvirt.js';
+import type { NumaNode } from '../host/numa.js';
 import type { LinkMeasurement } from '../host/sync-link.js';
+import { examineNuma, type NumaVm } from './examine-numa.js';
 import type { XenVm } from './examine-xen.js';
 import { and, type Finding } from './finding.js';
 
@@ -39,6 +41,8 @@ export interface HostVm {
   /** What the selftest must cover. Undefined for a Xen domain. */
   readonly qemu?:
     { readonly emulator: string; readonly wants_kvm: boolean; readonly config: string } | undefined;
+  /** Undefined for a Xen domain, whose placement Kemari does not apply. */
+  readonly placement?: NumaVm | undefined;
   /** Defined for a Xen domain, which needs neither KVM nor the memory of dom0. */
   readonly xen?: XenVm | undefined;
   /** libvirt's definition of the same guest. `is_config`: the resource uses that very file. */
@@ -55,6 +59,7 @@ export interface HostEvidence {
   readonly rdma?: readonly { readonly id: string; readonly reason: string | null }[];
   readonly kernel: string;
   readonly available_mib: number | undefined;
+  readonly numa_nodes?: readonly NumaNode[];
   /** The bridges on this host, or why they cannot be listed. */
   readonly bridges: readonly string[] | string;
   /** The sync keys by path, each with its problem or null. */
@@ -80,10 +85,12 @@ export function examineHost(host: HostEvidence): readonly Finding[] {
   const about = (subject: string, results: readonly Result[]) =>
     results.map((result) => ({ about: `${subject} on ${host.node}`, ...result }));
   const isXenOnly = host.vms.length > 0 && host.vms.every(({ xen }) => xen);
+  const placements = host.vms.flatMap(({ placement }) => placement ?? []);
   return [
     ...about('KVM', isXenOnly ? [] : [examineKvm(host)]),
     ...about('tracker', isXenOnly ? [] : [examineTracker(host)]),
     ...about('memory', examineMemory(host)),
+    ...examineNuma(host.node, host.numa_nodes ?? [], placements),
     ...about('bridges', [...examineBridges(host), ...examinePorts(host)]),
     ...about('sync key', examineKeys(host)),
     ...about('sync address', (host.missing_addresses ?? []).map(examineMissingAddress)),

@@ -57,6 +57,14 @@ test.each<[Partial<HostEvidence>, string, string]>([
   [{ available_mib: 100 }, 'memory on n1', 'good note'],
   [{ vms: [{ ...vm, is_running: false }] }, 'memory on n1', 'bad'],
   [{ vms: [1, 2].map(() => ({ ...vm, peak_mib: 1100 })) }, 'memory on n1', 'good note'],
+  [
+    {
+      numa_nodes: [0, 1].map((id) => ({ id, cpus: [id], memory_mib: 8192 })),
+      vms: [{ ...vm, placement: { id: 'vm1', config: '/vm1.xml', memory_mib: 4096, vcpus: 1 } }],
+    },
+    'NUMA placement of vm1 on n1',
+    'good note',
+  ],
   [{ bridges: ['br1'] }, 'bridges on n1', 'bad'],
   [{ vms: [{ ...vm, port_problems: ['nft is missing'] }] }, 'bridges on n1', 'bad'],
   [{ keys: new Map([['/k', 'the sync key /k does not exist']]) }, 'sync key on n1', 'bad'],

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { parseCpuList } from '../../src/domain/machine/host-tuning.js';
+import { parseCpuList } from '../../src/common/cpu-list.js';
 import { disk, FILE, least, noticesOf, withDevices } from './domains.js';
 import { machineOf } from './spec-of.js';
 import { readDomain } from '../fixtures/read-domain.js';

@@ -1,25 +1,12 @@
 // Reads <cputune>, <vcpu cpuset>, <numatune>, <memoryBacking> and dumpCore. A value that cannot be applied gives a notice
 // and no refusal, because earlier releases ignored these elements.
+import { parseCpuList } from '../../common/cpu-list.js';
 import type { ElementReader } from '../element-reader.js';
 import { NUMA_MODES, SCHEDULERS, type HostTuning, type ThreadTuning } from '../vm.js';
 
-/** The size of the kernel's default CPU mask. */
-const CPUS_MAX = 1024;
 const PRIORITY_MAX = 99;
 /** The range of cpu.weight in cgroup v2. */
 const SHARES_MAX = 10_000;
-
-/** Parses libvirt's CPU list, such as `1-4,^3,6`. Returns undefined for an invalid or empty one. */
-export function parseCpuList(text: string): number[] | undefined {
-  const cpus = new Set<number>();
-  for (const item of text.split(',')) {
-    const [, isExcluded, from, to = from] = /^\s*(\^)?(\d+)\s*(?:-\s*(\d+)\s*)?$/.exec(item) ?? [];
-    const [first, last] = [Number(from), Number(to)];
-    if (!(first <= last && last < CPUS_MAX)) return undefined;
-    for (let cpu = first; cpu <= last; cpu += 1) cpus[isExcluded ? 'delete' : 'add'](cpu);
-  }
-  return cpus.size > 0 ? [...cpus].sort((one, other) => one - other) : undefined;
-}
 
 function readList(element: ElementReader | undefined, name: string): number[] | undefined {
   const list = parseCpuList(element?.attribute(name) ?? '');
