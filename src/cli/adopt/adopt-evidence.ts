@@ -27,7 +27,7 @@ import { commandLine } from './step.js';
 import { digestOf } from './survey-host.js';
 import { dumpDomain, readDomainState } from './virsh.js';
 import { pathsNeededBy } from './libvirt-needs.js';
-import { describeHooks, describeHotPlugged } from './losses.js';
+import { describeHooks, describeHotPlugged, HUGE_PAGES_LOSS } from './losses.js';
 import { SHUT_OFF } from './report.js';
 import {
   describeDroppedSettings,
@@ -119,6 +119,7 @@ export async function observe(session: Session, request: AdoptRequest): Promise<
   };
   const warnings = [...imported.warnings, ...duplicates];
   const losses = [
+    HUGE_PAGES_LOSS,
     ...(isRunning ? await describeHotPlugged(saved.xml) : []),
     ...(await describeHooks()),
     ...(former ? describeDroppedSettings(former) : []),

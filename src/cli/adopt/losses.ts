@@ -10,6 +10,10 @@ import { dumpRunningDomain, idOfDomain } from './virsh.js';
 /** The hooks that libvirt runs for a guest or its ports. See https://libvirt.org/hooks.html. */
 const HOOKS = ['qemu', 'network'];
 
+/** libvirt's QEMU uses transparent huge pages even if the domain has no <memoryBacking>, so this applies to every guest. */
+export const HUGE_PAGES_LOSS =
+  'the guest loses the host\'s huge pages, so random access to gigabytes of RAM gets slower, even without protection: see "Huge pages" in docs/sizing.md';
+
 export async function describeHooks(directory = '/etc/libvirt/hooks'): Promise<string[]> {
   const lines: string[] = [];
   for (const hook of HOOKS.map((name) => join(directory, name))) {

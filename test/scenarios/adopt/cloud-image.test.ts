@@ -111,7 +111,7 @@ describe('a cloud image', { timeout: 600_000 }, () => {
     expectRefusal(refused, `libvirt's definition needs ${SEED}`);
   });
 
-  test('gets a plan that names the hot-plugged disk and the hook', async () => {
+  test('gets a plan that names the hot-plugged disk, the hook and the loss of huge pages', async () => {
     await writeOn(lab, 'n1', '/etc/libvirt/hooks/qemu', '#!/bin/sh\n', '755');
     expect(await succeed(lab, 'n1', 'kemari adopt vm1 --bridge br0 --dry-run')).not.toContain(
       'only the running guest',
@@ -120,6 +120,7 @@ describe('a cloud image', { timeout: 600_000 }, () => {
     const plan = await succeed(lab, 'n1', 'kemari adopt vm1 --bridge br0 --dry-run');
     expect.soft(plan).toContain('only the running guest has disk vdc (/srv/hot.img)');
     expect.soft(plan).toContain("does not run libvirt's hook /etc/libvirt/hooks/qemu");
+    expect.soft(plan).toContain("the guest loses the host's huge pages");
     expect(plan).not.toContain(`copy of ${BASE}`);
   });
 
