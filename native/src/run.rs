@@ -152,7 +152,8 @@ fn choose_tracker(spec: &Spec, accel: Accel) -> Result<choice::Choice, EngineErr
         let (kind, reason) = (Kind::LogDirty, None);
         return Ok(choice::Choice { kind, reason });
     }
-    let tracker = choice::choose(spec.machine.tracker, accel).map_err(EngineError::Kernel)?;
+    let tracker = choice::choose(spec.machine.tracker, accel, spec.machine.ram_bytes())
+        .map_err(EngineError::Kernel)?;
     if let Some(reason) = &tracker.reason {
         tracing::warn!(
             "dirty tracking compares all guest RAM at every checkpoint, which is slow and doubles memory use: {reason}"

@@ -29,8 +29,14 @@ export function inHostVm(command: readonly string[], options: readonly string[] 
 }
 
 /** The command line that runs a Rust test binary in the host VM. Append the binary's arguments. */
-export function cargoTestInHostVm(kernel: HostKernel, target: readonly string[], slowdown = 1): string[] {
+export function cargoTestInHostVm(
+  kernel: HostKernel,
+  target: readonly string[],
+  slowdown = 1,
+  memory_mib?: number,
+): string[] {
   // The timeout covers a whole suite, and `kvm` can take more than an hour on a slow machine.
   const options = ['--kernel', kernel, '--timeout', '10800', '--slowdown', String(slowdown)];
+  if (memory_mib !== undefined) options.push('--memory', String(memory_mib));
   return ['bash', join(PROJECT, 'test/host-vm/cargo-test.sh'), ...target, ...options, '--'];
 }

@@ -71,6 +71,8 @@ export interface Suite {
 interface KvmOptions {
   /** Always use the host VM, with this kernel. */
   readonly kernel?: HostKernel;
+  /** The memory of the host VM, if its default is too small. */
+  readonly memory_mib?: number;
   /** Other Rust tests that also run in this suite: Cargo's target selection and a name filter. */
   readonly binaries?: readonly { readonly target: readonly string[]; readonly filter?: string }[];
 }
@@ -238,6 +240,14 @@ export const LONG_SUITES: readonly Suite[] = [
     repeats: modules('kvm'),
     reads: [`${scenarios('upgrade')}build-previous.sh`],
     kvm: {},
+  },
+  {
+    name: 'kvm-large',
+    description: 'A Linux guest of 3 GiB under KVM, which gets the tracker kvm-log by default',
+    packages: [],
+    memory_mib: 8700,
+    qemu: modules('kvm_large'),
+    kvm: { memory_mib: 8192 },
   },
   {
     name: 'kvm-swap',

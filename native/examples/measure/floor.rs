@@ -37,7 +37,7 @@ impl Floor {
         let spec = Spec::read(spec)?;
         let accel = accel::choose(spec.machine.accel)?;
         let platform = Platform {
-            tracker: choice::choose(spec.machine.tracker, accel.accel)?,
+            tracker: choice::choose(spec.machine.tracker, accel.accel, spec.machine.ram_bytes())?,
             accel,
             marks: Vec::new(),
             alive: Alive::default(),

@@ -1,21 +1,28 @@
 //! Benchmarks that run without an engine: the minimum checkpoint pause, the dirty-page scan of a large guest, and the
-//! tracker's CPU time for a busy guest.
+//! tracker's CPU time for a busy or a large guest.
 //!
 //! For each line of standard input, the program prints one JSON object with times in microseconds.
 
+mod collect;
 mod floor;
 mod scan;
 mod tracker;
+mod vcpu;
 
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{Parser, Subcommand};
+use kemari_engine::limits::PAGE_BYTES;
 use kemari_engine::support::report;
+use rustix::time::{ClockId, clock_gettime};
 use serde_json::{Value, json};
+
+const GIB_PAGES: usize = (1 << 30) / PAGE_BYTES;
 
 #[derive(Parser)]
 struct Arguments {
@@ -49,6 +56,20 @@ enum Benchmark {
         #[arg(long)]
         gib: NonZeroUsize,
     },
+    /// Collects the pages that a KVM vCPU writes all over its RAM.
+    Collect {
+        #[arg(long)]
+        tracker: collect::Source,
+        /// Memory size in GiB.
+        #[arg(long)]
+        gib: NonZeroUsize,
+        /// Written pages per second.
+        #[arg(long)]
+        rate: usize,
+        /// The preload library.
+        #[arg(long)]
+        preload: PathBuf,
+    },
 }
 
 fn main() -> ExitCode {
@@ -58,6 +79,12 @@ fn main() -> ExitCode {
             scan::Scan::begin(gib, hot).and_then(|scan| scan.run(scans))
         }
         Benchmark::Tracker { gib } => tracker::run(gib.get()),
+        Benchmark::Collect {
+            tracker,
+            gib,
+            rate,
+            preload,
+        } => collect::run(tracker, gib.get(), rate, &preload),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
@@ -69,6 +96,11 @@ fn main() -> ExitCode {
 }
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
+
+/// The CPU time of all threads.
+fn cpu_time() -> Outcome<Duration> {
+    Ok(clock_gettime(ClockId::ProcessCPUTime).try_into()?)
+}
 
 /// Total and per-phase timings of one round, in microseconds.
 #[derive(Default)]

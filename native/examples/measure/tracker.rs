@@ -8,12 +8,10 @@ use kemari_engine::support::page_set::PageSet;
 use kemari_engine::sys::memory::{MemoryFile, SharedMapping};
 use kemari_engine::sys::pagemap::{Pagemap, Rearm, Region};
 use kemari_engine::sys::userfault::{Mode, Userfault};
-use rustix::time::{ClockId, clock_gettime};
 use serde_json::json;
 
-use super::Outcome;
+use super::{GIB_PAGES, Outcome, cpu_time};
 
-const GIB_PAGES: usize = (1 << 30) / PAGE_BYTES;
 /// Unmeasured checkpoints, in which the tracker adapts to the pattern.
 const WARM_UP: usize = 256;
 const MEASURED: usize = 32;
@@ -141,7 +139,6 @@ impl Writer {
         warm_up: usize,
         mut checkpoint: impl FnMut(&mut Self, &[usize]) -> Outcome<()>,
     ) -> Outcome<f64> {
-        let cpu_time = || std::time::Duration::try_from(clock_gettime(ClockId::ProcessCPUTime));
         let mut written = vec![0; pattern.writes];
         let mut begin = cpu_time()?;
         for number in 0..warm_up + MEASURED {

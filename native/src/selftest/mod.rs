@@ -117,7 +117,7 @@ fn disk_of(spec: &Spec) -> Option<&Path> {
 
 fn select_platform(spec: &Spec, results: &mut Results) -> Outcome<Platform> {
     let accel = accel::choose(spec.machine.accel).map_err(|why| Check::Start.failure(why))?;
-    let tracker = choice::choose(spec.machine.tracker, accel.accel);
+    let tracker = choice::choose(spec.machine.tracker, accel.accel, spec.machine.ram_bytes());
     let platform = Platform {
         accel,
         tracker: tracker.map_err(|why| Check::Tracker.failure(why))?,

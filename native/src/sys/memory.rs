@@ -39,6 +39,15 @@ impl MemoryFile {
         Ok(Self { file, bytes })
     }
 
+    /// Takes over a file that another program has created.
+    ///
+    /// # Errors
+    /// The error from fstat(2).
+    pub fn from_descriptor(file: OwnedFd) -> io::Result<Self> {
+        let bytes = usize::try_from(rustix::fs::fstat(&file)?.st_size).map_err(io::Error::other)?;
+        Ok(Self { file, bytes })
+    }
+
     /// Duplicates the descriptor. The new handle may outlive this one.
     ///
     /// # Errors

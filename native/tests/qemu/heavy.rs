@@ -9,6 +9,9 @@ use crate::common::client::connect;
 use crate::common::engine::{Engine, spec};
 use crate::common::{Lab, in_guest_lab, skip};
 
+/// A pattern runs until the pool has been sent twice, or until this many pages have.
+const SENT_PAGES_MAX: u64 = 200_000;
+
 /// `configure` changes the specification of each node. Returns the promoted engine.
 pub fn run_scenario(
     lab: &Lab,
@@ -37,11 +40,11 @@ pub fn run_scenario(
     ask(format!("pool {pool_mib}"));
     let second = start(2);
     first.wait_state("protected");
-    for pattern in ["scatter", "sweep", "mix"] {
+    for pattern in ["scatter", "skew", "sweep", "mix"] {
         ask(format!("{pattern} {pool_mib} 0"));
         let pages = |status: &Value| status["checkpoint_pages"].as_u64().expect("a count");
-        let wanted = pages(&first.status()) + 2 * (pool_mib << 8);
-        first.wait_status("the pool is sent twice", |status| pages(status) > wanted);
+        let wanted = pages(&first.status()) + SENT_PAGES_MAX.min(2 * (pool_mib << 8));
+        first.wait_status("the pages are sent", |status| pages(status) > wanted);
     }
     // The scrub skips the pages that the next checkpoint replaces.
     ask("rest".to_owned());
@@ -62,9 +65,10 @@ fn with_tracker(tracker: &str, variables: &[(&str, &str)]) {
     in_guest_lab(|lab| {
         // The helper threads share the scan of this much hot RAM.
         let pool_mib = if tracker == "pagemap-scan" { 320 } else { 128 };
-        run_scenario(lab, pool_mib, variables, |spec| {
+        let second = run_scenario(lab, pool_mib, variables, |spec| {
             spec["machine"]["tracker"] = json!(tracker);
         });
+        assert_eq!(second.status()["tracker"], tracker);
     });
 }
 

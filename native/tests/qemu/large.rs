@@ -12,6 +12,7 @@ use crate::common::engine::{Engine, spec};
 use crate::common::guest::{emulated, track};
 use crate::common::pair::assert_failover_under_load;
 use crate::common::{Lab, WAIT_TIMEOUT, alone_in_guest_lab, available_mib, eventually, skip};
+use crate::heavy::run_scenario;
 use kemari_engine::guest::qemu::Guest;
 use kemari_engine::guest::{AfterSave, Devices, Memory, RunControl};
 use kemari_engine::limits::{DEVICE_STATE_MAX_BYTES, PAGE_BYTES};
@@ -23,6 +24,8 @@ const MEMORY_MIB: u64 = 16 << 10;
 const NEEDED_MIB: u64 = MEMORY_MIB + (3 << 10);
 /// RAM of both guests, plus headroom for other processes.
 const PAIR_NEEDED_MIB: u64 = 2 * MEMORY_MIB + (3 << 10);
+/// The memory over which a guest of a pair scatters its writes.
+const POOL_MIB: u64 = 8 << 10;
 const DIRTY_PAGES_PER_SECOND: usize = 2000;
 /// Limit on scanned pages in the steady state: one sixteenth of guest RAM.
 const HOT_PAGES_MAX: usize = (1 << 22) / 16;
@@ -173,4 +176,21 @@ fn guest_with_16_gib_survives_failover() {
         }
         assert_failover_under_load(first, &second);
     });
+}
+
+#[test]
+fn writer_with_8_gib_survives_failover_with_each_strategy() {
+    for (tracker, strategy) in [("auto", "tcg"), ("auto", "kvm"), ("userfaultfd", "tcg")] {
+        with_memory(2 * POOL_MIB + (3 << 10), |lab| {
+            run_scenario(
+                lab,
+                POOL_MIB,
+                &[("KEMARI_TRACKER_STRATEGY", strategy)],
+                |spec| {
+                    spec["machine"]["memory_mib"] = json!(POOL_MIB + 512);
+                    spec["machine"]["tracker"] = json!(tracker);
+                },
+            );
+        });
+    }
 }

@@ -39,6 +39,7 @@ mod kvm_compare;
 mod kvm_guest;
 mod kvm_hyperv;
 mod kvm_internal_error;
+mod kvm_large;
 mod kvm_log;
 mod kvm_passthrough;
 mod kvm_stress;

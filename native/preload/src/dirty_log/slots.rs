@@ -1,4 +1,7 @@
-//! KVM's memory slots for guest RAM, and their dirty logs. System management mode has its own slots for the same pages.
+//! KVM's memory slots for guest RAM, and their dirty logs.
+//!
+//! System management mode has its own slots for the same pages. They stay on QEMU's mapping, because their logs would double
+//! the time of each read.
 //!
 //! Source: Linux's Documentation/virt/kvm/api.rst, and `kvm_set_user_memory_region` in QEMU's accel/kvm/kvm-all.c.
 
@@ -21,6 +24,10 @@ pub(super) const CLEAR_LOG: u64 = kvm_reads::<ClearLog>(0xc0) | kvm_writes::<Cle
 const _: () = assert!(SET_REGION == 0x4020_ae46 && SET_REGION2 == 0x40a0_ae49);
 const _: () = assert!(GET_LOG == 0x4010_ae42 && CLEAR_LOG == 0xc018_aec0);
 const PAGE_BYTES: u64 = 4096;
+/// The slots of system management mode start at this number.
+const SMM_SLOTS: u32 = 1 << 16;
+/// KVM passes this many clean pages in about the time of another request.
+const GAP_PAGES: usize = 1 << 16;
 
 /// `struct kvm_dirty_log`.
 #[repr(C)]
@@ -79,7 +86,8 @@ pub(super) unsafe fn set(
 ) -> c_int {
     // SAFETY: the caller guarantees it.
     let given = unsafe { region.read() };
-    let is_ram = in_qemu.contains(&given.userspace_addr)
+    let is_ram = given.slot < SMM_SLOTS
+        && in_qemu.contains(&given.userspace_addr)
         && given.memory_size <= in_qemu.end - given.userspace_addr;
     if !is_ram && !is_logged(given.slot) {
         // SAFETY: the caller guarantees it.
@@ -136,9 +144,14 @@ pub(super) fn select(pages: &Range<usize>) {
     }
 }
 
-/// Clears the selected pages with one request for each slot, because each request flushes the TLBs.
+/// Clears the selected pages. Each request flushes the TLBs of the running vCPUs, so a running guest gets one for each slot.
 pub(super) fn clear_selected() -> io::Result<()> {
-    lock().present.iter_mut().try_for_each(Slot::clear_selected)
+    let gap_pages = if vcpus::is_any_in_kvm() {
+        usize::MAX
+    } else {
+        GAP_PAGES
+    };
+    (lock().present.iter_mut()).try_for_each(|slot| slot.clear_selected(gap_pages))
 }
 
 impl Slots {
@@ -166,8 +179,8 @@ impl Slot {
         check(unsafe { real(self.vm, GET_LOG, (&raw mut request).cast()) })
     }
 
-    fn clear_selected(&mut self) -> io::Result<()> {
-        let cleared = self.log.take_selected(|pages, bitmap| {
+    fn clear_selected(&mut self, gap_pages: usize) -> io::Result<()> {
+        self.log.take_selected(gap_pages, |pages, bitmap| {
             let mut request = ClearLog {
                 slot: self.id,
                 pages: u32::try_from(pages.len()).map_err(io::Error::other)?,
@@ -176,8 +189,7 @@ impl Slot {
             };
             // SAFETY: the bitmap has a bit for each of the pages, in whole words.
             check(unsafe { real(self.vm, CLEAR_LOG, (&raw mut request).cast()) })
-        });
-        cleared.unwrap_or(Ok(()))
+        })
     }
 }
 

@@ -57,6 +57,11 @@ fn register() -> &'static Vcpu {
     vcpu
 }
 
+/// Whether a vCPU is in KVM at this moment.
+pub(super) fn is_any_in_kvm() -> bool {
+    lock().iter().any(|vcpu| vcpu.is_in_kvm.load(SeqCst))
+}
+
 /// Runs `action` while no vCPU is in KVM.
 pub(super) fn exclude<T>(action: impl FnOnce() -> T) -> T {
     let vcpus = lock();

@@ -28,9 +28,10 @@ const PROCESS_BYTES: u64 = 128 << 20;
 const RESERVE_BYTES: u64 = 32 << 20;
 /// The overhead that grows with guest RAM, as a fraction (1/N) of it: page tables, the delta cache and the working set.
 const OVERHEAD_SHARE: u64 = 40;
-/// Beyond this amount, only the page tables grow. QEMU and the engine each need 8 bytes for each page of 4 KiB.
+/// Beyond this amount, only the page tables grow. QEMU, KVM's mapping and the engine each need 8 bytes for each page of
+/// 4 KiB.
 const CACHES_MAX_BYTES: u64 = 384 << 20;
-const PAGE_TABLE_SHARE: u64 = 256;
+const PAGE_TABLE_SHARE: u64 = 170;
 /// How long to wait for a process that is freeing its memory. The wait repeats while that makes progress.
 const RELEASE_WAIT: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 1000 });
 const OOM_SCORE: &str = "/proc/self/oom_score_adj";

@@ -10,6 +10,10 @@ use crate::sys::memory::{MemoryFile, SharedMapping};
 use crate::sys::pagemap::{Pagemap, Rearm, Region};
 use crate::sys::userfault::{Mode, Userfault};
 
+/// From this size, `auto` prefers KVM's dirty log. The page tables of a smaller guest are quick to scan, and need no request to
+/// QEMU's process.
+pub const KVM_LOG_MIN_BYTES: usize = 2 << 30;
+
 /// A dirty-page tracking method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
@@ -34,12 +38,16 @@ pub struct Choice {
     pub reason: Option<String>,
 }
 
-/// Selects a tracker that the kernel supports for a guest under `accel`.
+/// Selects a tracker that the kernel supports for a guest under `accel` that has `ram_bytes` of RAM.
 ///
 /// # Errors
 /// Fails if the requested tracker is unavailable.
-pub fn choose(requested: TrackerPreference, accel: Accel) -> Result<Choice, String> {
-    decide(requested, accel, |kind| {
+pub fn choose(
+    requested: TrackerPreference,
+    accel: Accel,
+    ram_bytes: usize,
+) -> Result<Choice, String> {
+    decide(requested, accel, ram_bytes, |kind| {
         probe(kind).map_err(|error| crate::support::report::chain(&error))
     })
 }
@@ -52,6 +60,7 @@ pub fn is_supported(kind: Kind) -> bool {
 fn decide(
     requested: TrackerPreference,
     accel: Accel,
+    ram_bytes: usize,
     probe: impl Fn(Kind) -> Result<(), String>,
 ) -> Result<Choice, String> {
     let try_kind = |kind| probe(kind).map(|()| Choice { kind, reason: None });
@@ -77,6 +86,7 @@ fn decide(
             format!("this host cannot track dirty pages with kvm-log: set tracker to \"auto\" ({why})")
         }),
         TrackerPreference::Compare => Ok(compare("the compare tracker was requested".to_owned())),
+        TrackerPreference::Auto if ram_bytes >= KVM_LOG_MIN_BYTES && let Ok(choice) = try_kvm_log() => Ok(choice),
         TrackerPreference::Auto => Ok(try_kind(Kind::PageTables)
             .or_else(|_| try_kind(Kind::Userfaultfd))
             .or_else(|why| try_kvm_log().map_err(|other| (why, other)))
@@ -159,12 +169,13 @@ fn probe_kvm() -> Result<(), ProbeError> {
 mod tests {
     use super::*;
 
+    const SMALL: usize = KVM_LOG_MIN_BYTES - PAGE_BYTES;
     const LINUX_6_7: &[Kind] = &[Kind::PageTables, Kind::Userfaultfd, Kind::KvmLog];
     const LINUX_6_1: &[Kind] = &[Kind::Userfaultfd, Kind::KvmLog];
     const RHEL_9: &[Kind] = &[Kind::KvmLog];
 
     fn decide_on(supported: &[Kind], requested: TrackerPreference) -> Result<Choice, String> {
-        decide(requested, Accel::Kvm, |kind| {
+        decide(requested, Accel::Kvm, SMALL, |kind| {
             let error = || format!("no {kind:?}");
             supported.contains(&kind).then_some(()).ok_or_else(error)
         })
@@ -181,6 +192,41 @@ mod tests {
             (RHEL_9, TrackerPreference::Auto, Kind::KvmLog),
         ] {
             let choice = decide_on(supported, requested).expect("supported");
+            assert_eq!((choice.kind, choice.reason), (kind, None));
+        }
+    }
+
+    #[test]
+    fn large_guest_gets_the_dirty_log_where_it_works() {
+        for (supported, requested, accel, kind) in [
+            (LINUX_6_7, TrackerPreference::Auto, Accel::Kvm, Kind::KvmLog),
+            (LINUX_6_1, TrackerPreference::Auto, Accel::Kvm, Kind::KvmLog),
+            (
+                &[Kind::Userfaultfd],
+                TrackerPreference::Auto,
+                Accel::Kvm,
+                Kind::Userfaultfd,
+            ),
+            (
+                LINUX_6_7,
+                TrackerPreference::Auto,
+                Accel::Tcg,
+                Kind::PageTables,
+            ),
+            (
+                LINUX_6_7,
+                TrackerPreference::PagemapScan,
+                Accel::Kvm,
+                Kind::PageTables,
+            ),
+        ] {
+            let probe = |kind| {
+                supported
+                    .contains(&kind)
+                    .then_some(())
+                    .ok_or_else(String::new)
+            };
+            let choice = decide(requested, accel, KVM_LOG_MIN_BYTES, probe).expect("supported");
             assert_eq!((choice.kind, choice.reason), (kind, None));
         }
     }
@@ -225,16 +271,18 @@ mod tests {
     #[test]
     fn kvm_log_needs_a_guest_under_kvm() {
         let probe = |kind| (kind == Kind::KvmLog).then_some(()).ok_or_else(String::new);
-        let choice = decide(TrackerPreference::Auto, Accel::Tcg, probe).expect("always possible");
+        let choice =
+            decide(TrackerPreference::Auto, Accel::Tcg, SMALL, probe).expect("always possible");
         assert_eq!(choice.kind, Kind::Compare);
-        let refusal = decide(TrackerPreference::KvmLog, Accel::Tcg, probe).expect_err("refused");
+        let refusal =
+            decide(TrackerPreference::KvmLog, Accel::Tcg, SMALL, probe).expect_err("refused");
         assert!(refusal.contains("does not run under KVM"), "{refusal}");
     }
 
     #[test]
     fn the_kernel_of_a_supported_host_passes_the_probe() {
         // Report an unsupported test host here, where the cause is obvious.
-        let choice = choose(TrackerPreference::Auto, Accel::Tcg).expect("auto");
+        let choice = choose(TrackerPreference::Auto, Accel::Tcg, SMALL).expect("auto");
         assert_eq!(choice.reason, None);
     }
 }

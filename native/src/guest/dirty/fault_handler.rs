@@ -14,7 +14,7 @@ use super::ram_lock::{Cooled, RamLock};
 use crate::support::wake::Wake;
 
 /// Cooling chunks may use at most 1/N of a CPU.
-const COOLING_SHARE: u32 = 10;
+const COOLING_SHARE: u32 = 4;
 /// Retry delay if no chunk is idle.
 const IDLE_RETRY: Duration = Duration::from_millis(50);
 /// Retry delay if a capture prevents cooling. Most captures are shorter.

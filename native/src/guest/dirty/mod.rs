@@ -14,6 +14,7 @@
 
 pub mod choice;
 mod compare;
+mod costs;
 mod fault_handler;
 mod hotness;
 mod kvm_log;
@@ -21,6 +22,7 @@ mod layout;
 mod page_tables;
 mod ram_lock;
 mod strategy;
+mod sweeps;
 #[cfg(test)]
 mod tests;
 mod tracked_ram;
@@ -92,8 +94,8 @@ pub enum Purpose {
 pub enum Handles {
     /// Two userfaultfds.
     PageTables([OwnedFd; 2], Strategy),
-    /// A userfaultfd, and the connection to the preload library.
-    KvmLog(OwnedFd, Library),
+    /// Two userfaultfds, and the connection to the preload library.
+    KvmLog([OwnedFd; 2], Library),
 }
 
 impl Handles {
@@ -114,8 +116,8 @@ impl Handles {
             Self::PageTables(userfaults, strategy) => {
                 PageTables::attach(pid, userfaults, ram, strategy).map(Tracker::PageTables)
             }
-            Self::KvmLog(userfault, library) => {
-                KvmLog::attach(pid, userfault, library, ram).map(Tracker::KvmLog)
+            Self::KvmLog(userfaults, library) => {
+                KvmLog::attach(pid, userfaults, library, ram).map(Tracker::KvmLog)
             }
         }
     }
@@ -126,7 +128,7 @@ impl Handles {
 pub enum Tracker {
     /// Uses QEMU's page tables.
     PageTables(PageTables),
-    /// Uses KVM's dirty log and QEMU's minor faults.
+    /// Uses KVM's dirty log for the vCPUs.
     KvmLog(KvmLog),
     /// Compares RAM with the captured contents.
     Compare(Compare),
@@ -217,28 +219,41 @@ impl Tracker {
 
     /// Copies whole pages at `offset` to `into`. Later changes are relative to this copy. The guest may be running.
     pub fn capture(&mut self, ram: &SharedMapping, offset: usize, into: &mut [u8]) {
-        match self {
-            Self::PageTables(tracker) => tracker.capture(ram, offset, into),
-            Self::KvmLog(tracker) => {
-                ram.copy_out(offset, into);
-                tracker.captured(offset, into);
-            }
-            Self::Compare(tracker) => {
-                ram.copy_out(offset, into);
-                tracker.captured(offset, into);
-            }
+        match self.page_tables() {
+            Some(tables) => tables.capture(ram, offset, into),
+            None => ram.copy_out(offset, into),
         }
+        self.captured(offset, into);
     }
 
     /// Like [`Tracker::capture`], for `runs` whose places in `body` ascend.
     pub fn capture_runs(&mut self, ram: &SharedMapping, runs: &[CapturedRun], body: &mut [u8]) {
-        if let Self::PageTables(tracker) = self
-            && tracker.shares(runs)
-        {
-            return tracker.capture_shared(ram, runs, body);
-        }
+        let is_shared = (self.page_tables()).is_some_and(|it| it.capture_shared(ram, runs, body));
         for run in runs {
-            self.capture(ram, run.ram_offset(), &mut body[run.body_range()]);
+            let place = &mut body[run.body_range()];
+            if is_shared {
+                self.captured(run.ram_offset(), place);
+            } else {
+                self.capture(ram, run.ram_offset(), place);
+            }
+        }
+    }
+
+    /// The tracker of QEMU's page tables. Every capture must go through it.
+    fn page_tables(&mut self) -> Option<&mut PageTables> {
+        match self {
+            Self::PageTables(tracker) => Some(tracker),
+            Self::KvmLog(tracker) => tracker.page_tables(),
+            Self::Compare(_) => None,
+        }
+    }
+
+    /// Updates the reference copies that are not those of the page tables.
+    fn captured(&mut self, offset: usize, content: &[u8]) {
+        match self {
+            Self::PageTables(_) => {}
+            Self::KvmLog(tracker) => tracker.captured(offset, content),
+            Self::Compare(tracker) => tracker.captured(offset, content),
         }
     }
 
@@ -262,17 +277,18 @@ impl Tracker {
 
     /// Prepares a checkpoint pause, so that any waiting happens before the guest stops.
     pub fn begin_pause(&mut self) {
-        match self {
-            Self::PageTables(tracker) => tracker.begin_pause(),
-            Self::KvmLog(tracker) => tracker.count_checkpoint(),
-            Self::Compare(_) => {}
+        if let Some(tables) = self.page_tables() {
+            tables.begin_pause();
+        }
+        if let Self::KvmLog(tracker) = self {
+            tracker.count_checkpoint();
         }
     }
 
     /// Ends the checkpoint pause.
     pub fn end_pause(&mut self) {
-        if let Self::PageTables(tracker) = self {
-            tracker.end_pause();
+        if let Some(tables) = self.page_tables() {
+            tables.end_pause();
         }
     }
 }

@@ -11,8 +11,8 @@ use super::ram_lock::RamLock;
 use super::strategy::Strategy;
 use super::tracked_ram::{Counts, Parts, Scanner, TrackedRam};
 use super::write_faults::WriteFaults;
-use super::{Purpose, TrackerError};
-use crate::limits::{QEMU_MAPPINGS, SHARED_MIN_RUNS};
+use super::{Purpose, TrackerError, working_set};
+use crate::limits::{PAGE_BYTES, QEMU_MAPPINGS, SHARED_MIN_RUNS};
 use crate::support::page_set::PageSet;
 use crate::sys::helpers;
 use crate::sys::memory::{MemoryFile, SharedMapping};
@@ -49,6 +49,20 @@ impl PageTables {
     /// A [`TrackerError`].
     pub fn attach(
         pid: u32,
+        userfaults: [OwnedFd; 2],
+        ram: &MemoryFile,
+        strategy: Strategy,
+    ) -> Result<Self, TrackerError> {
+        let layout = Layout::of(pid, ram, None)?;
+        let capacity = working_set::capacity(ram.bytes() / PAGE_BYTES);
+        Self::attach_to(layout, capacity, pid, userfaults, ram, strategy)
+    }
+
+    /// Like [`PageTables::attach`], for the mappings of `layout`. A working set has at most `capacity` members.
+    pub(super) fn attach_to(
+        layout: Layout,
+        capacity: u16,
+        pid: u32,
         [reports, notes]: [OwnedFd; 2],
         ram: &MemoryFile,
         strategy: Strategy,
@@ -63,7 +77,6 @@ impl PageTables {
             }),
             None => None,
         };
-        let layout = Layout::of(pid, ram, None)?;
         let faults = cold
             .as_fd()
             .try_clone_to_owned()
@@ -71,7 +84,7 @@ impl PageTables {
         let tracked_ram = TrackedRam::new(Parts {
             cold,
             scanner,
-            compares: strategy.compares(),
+            working_set: strategy.compares().then_some(capacity),
             ram: SharedMapping::new(ram).map_err(TrackerError::call("mmap"))?,
             layout,
             mappings_max: mappings_max(),
@@ -84,6 +97,13 @@ impl PageTables {
             in_pause: false,
             unprotected: 0..0,
         })
+    }
+
+    /// Makes a read of another shared mapping in the process create a read-only page table entry. The kernel does that for a
+    /// range that is registered for write protection (`vma_wants_writenotify`). It resolves a later write itself, because the
+    /// tracker protects no page there.
+    pub(super) fn map_reads_read_only(&self, start: u64, bytes: usize) -> Result<(), TrackerError> {
+        self.ram_lock.lock().register_other(start, bytes as u64)
     }
 
     /// See [`super::Tracker::stop_thread`].
@@ -139,18 +159,17 @@ impl PageTables {
         }
     }
 
-    /// Whether the helpers should share the copy of `runs`.
-    pub(super) fn shares(&self, runs: &[CapturedRun]) -> bool {
-        self.in_pause && runs.len() > SHARED_MIN_RUNS
-    }
-
-    /// Copies pages of the paused guest with the helpers. See [`super::Tracker::capture_runs`].
+    /// Copies pages of the paused guest with the helpers, and returns false if that is not worthwhile. See
+    /// [`super::Tracker::capture_runs`].
     pub(super) fn capture_shared(
         &self,
         ram: &SharedMapping,
         runs: &[CapturedRun],
         body: &mut [u8],
-    ) {
+    ) -> bool {
+        if !self.in_pause || runs.len() <= SHARED_MIN_RUNS {
+            return false;
+        }
         let mut rest = &mut *body;
         let groups = runs.chunks(GROUP_RUNS).rev().map(|group| {
             let start = group[0].body_offset;
@@ -175,6 +194,7 @@ impl PageTables {
         for run in runs {
             tracked_ram.captured(run.ram_offset(), &body[run.body_range()]);
         }
+        true
     }
 
     /// See [`super::Tracker::begin_pause`].

@@ -29,7 +29,8 @@ impl Strategy {
         }
     }
 
-    /// The strategies that this kernel supports, in the order of [`Strategy::ALL`].
+    /// The strategies that this kernel supports, in the order of [`Strategy::ALL`]. The first is the best for a mapping that KVM
+    /// does not use.
     pub fn supported() -> impl Iterator<Item = Self> {
         Self::ALL.into_iter().filter(|strategy| {
             super::choice::is_supported(match strategy.rearm() {

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use proptest::prelude::*;
 
+use super::hotness::REGION_PAGES;
 use super::ram_lock::{Cooled, RamLock};
 use super::strategy::Strategy;
 use super::tracked_ram::HookPoint;
@@ -80,7 +81,9 @@ impl Rig {
             let open = || Userfault::open_own().expect("userfaultfd");
             let pair = [open(), open()];
             let tracker = PageTables::attach(std::process::id(), pair, &file, strategy);
-            Tracker::PageTables(tracker.expect("attach"))
+            let tracker = tracker.expect("attach");
+            tracker.ram_lock().lock().fix_costs();
+            Tracker::PageTables(tracker)
         };
         let tracker = match strategy {
             Some(strategy) => attach(strategy),
@@ -135,6 +138,10 @@ impl Rig {
     fn write_all(&self, pages: impl IntoIterator<Item = usize>) {
         for page in pages {
             self.write(page);
+        }
+        if let Some(tracker) = self.page_tables() {
+            // The handler heats a region after it has resolved the fault.
+            tracker.ram_lock().handle_faults();
         }
     }
 
@@ -306,7 +313,7 @@ fn writes_during_a_transition_are_detected() {
         let (guest, count) = (Arc::clone(&rig.guest), AtomicUsize::new(0));
         let hook = TestHook::at(HookPoint::Transition, move |pages| {
             let count = count.fetch_add(1, Ordering::Relaxed);
-            // Skip some points, because a chunk with detected writes is never cooled.
+            // Skip some points, so that no write hides the loss of another.
             if next(&mut (count as u64 + 1)).is_multiple_of(3) {
                 let page = pages.start + count % pages.len();
                 guest.store(page * PAGE_BYTES, count as u64 + 1);
@@ -324,6 +331,34 @@ fn writes_during_a_transition_are_detected() {
                 assert_eq!(rig.missed(), Vec::<usize>::new(), "{name:?}, round {round}");
             }
         }
+    });
+}
+
+#[test]
+fn chunk_that_turns_cold_keeps_its_dirty_pages() {
+    Rig::each_scanning(PAGES, |mut rig, name| {
+        rig.ram_lock().lock().force_transition(1);
+        rig.write_all([70, 100]);
+        rig.ram_lock().lock().force_transition(1);
+        assert_eq!(rig.counts().hot_pages, 0, "{name:?}");
+        assert_eq!(rig.collect(), [70, 100], "{name:?}");
+    });
+}
+
+#[test]
+fn sequential_writer_heats_at_most_its_first_region() {
+    let pages = 32 * REGION_PAGES;
+    Rig::each_scanning(pages, |mut rig, name| {
+        // The writer enters the second region at its full speed.
+        rig.write_all(REGION_PAGES - 4..pages);
+        let counts = rig.counts();
+        assert!(counts.hot_pages <= REGION_PAGES, "{name:?}: {counts:?}");
+        assert!(
+            counts.waiting_faults < pages as u64 / 50,
+            "{name:?}: {counts:?}"
+        );
+        rig.collect();
+        assert_eq!(rig.missed(), Vec::<usize>::new(), "{name:?}");
     });
 }
 
@@ -350,24 +385,23 @@ fn collection_cost_scales_with_the_working_set() {
     Rig::each_scanning(pages, |mut rig, _| {
         let name = rig.name.clone();
         let hot_pages = |rig: &Rig| rig.counts().hot_pages;
-        let busy: Vec<usize> = (0..50).map(|index| index * 650).collect();
+        let busy: Vec<usize> = (0..5).map(|index| index * 6500).collect();
+        let busy_pages = busy.len() * REGION_PAGES;
         rig.mark_hot(&busy);
-        assert!(hot_pages(&rig) <= 50 * 64, "{name}: {}", hot_pages(&rig));
-        // After one write to every page, the cost must return to its earlier level. An ascending writer would heat nothing.
-        for page in (0..pages).rev() {
-            rig.guest.store(page * PAGE_BYTES, 1);
-        }
+        assert!(hot_pages(&rig) <= busy_pages, "{name}: {}", hot_pages(&rig));
+        // After one write to every page, the cost must return to its earlier level.
+        rig.write_all((0..pages).rev());
         rig.collect();
-        assert!(hot_pages(&rig) > pages / 2, "{name}");
+        assert_eq!(hot_pages(&rig), pages, "{name}");
         let started = Instant::now();
-        while hot_pages(&rig) > 50 * 64 * 4 {
+        while hot_pages(&rig) > busy_pages {
             assert!(
                 started.elapsed() < Duration::from_secs(90),
                 "{name}: {} hot",
                 hot_pages(&rig)
             );
             rig.write_all(busy.iter().copied());
-            assert_eq!(rig.collect(), busy, "{name}");
+            assert_eq!(rig.checkpoint(), busy, "{name}");
         }
         assert_eq!(rig.missed(), Vec::<usize>::new(), "{name}");
     });

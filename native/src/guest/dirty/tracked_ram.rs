@@ -4,7 +4,6 @@
 //! ```text
 //!  cold: synchronous userfaultfd                      hot: asynchronous userfaultfd (WP_ASYNC)
 //!    write ─► fault ─► mark dirty and unprotect         write ─► proceeds; found by PAGEMAP_SCAN
-//!                  └─► or make the chunk hot
 //! ```
 //! Without a [`Scanner`], all chunks stay cold. Members of the [`WorkingSet`] can lie in either kind of chunk.
 //!
@@ -20,21 +19,24 @@
 //! writable, because the guest would otherwise fault on them again.
 
 mod collection;
+mod scanner;
 mod transition;
 
 use std::io;
 use std::ops::Range;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use super::hotness::{CHUNK_PAGES, FaultAction, Hotness};
+pub(super) use self::scanner::Scanner;
+use super::costs::Costs;
+use super::hotness::{CHUNK_PAGES, Hotness};
 use super::layout::{Layout, Span};
-use super::working_set::{self, WorkingSet};
-use super::write_faults::{HandlerLoad, WriteFaults};
+use super::sweeps::Sweeps;
+use super::working_set::WorkingSet;
+use super::write_faults::WriteFaults;
 use super::{Purpose, TrackerError};
 use crate::limits::{PAGE_BYTES, REARMED_AT_ONCE_PAGES};
 use crate::support::page_set::PageSet;
 use crate::sys::memory::{PrefaultedBuffer, SharedMapping};
-use crate::sys::pagemap::{Pagemap, Rearm};
 use crate::sys::userfault::Userfault;
 
 /// Tracking state shared by the collecting thread and the fault handler.
@@ -48,15 +50,18 @@ pub(super) struct TrackedRam {
     /// The addresses of guest RAM in QEMU.
     layout: Layout,
     hotness: Hotness,
+    costs: Costs,
+    sweeps: Sweeps,
     dirty: PageSet,
     before: PrefaultedBuffer,
     /// The result of the last scan of the hot chunks.
     scanned: PageSet,
     protect_calls: u64,
-    write_faults: WriteFaults,
+    waiting_faults: u64,
+    /// The faults that collections have found since [`TrackedRam::take_write_faults`].
+    write_faults: usize,
     /// The pages of `dirty` that were unprotected without a fault of their own.
     unfaulted: usize,
-    handler_load: HandlerLoad,
     /// Pages may have been missed. Write protection stays off until a reset.
     failed: bool,
     /// The error that the next collection returns.
@@ -66,24 +71,18 @@ pub(super) struct TrackedRam {
     hook: super::tests::TestHook,
 }
 
-/// The means to track hot chunks. They need Linux 6.7.
-#[derive(Debug)]
-pub(super) struct Scanner {
-    pub(super) hot: Userfault,
-    pub(super) pagemap: Pagemap,
-    pub(super) rearm: Rearm,
-}
-
 /// The work of a tracker, for tests and benchmarks.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Pages in hot chunks, which the next collection scans.
     pub hot_pages: usize,
     /// Pages in the working set, which the next collection compares.
     pub compared_pages: usize,
-    /// Page ranges protected or unprotected so far, apart from hot/cold transitions and [`Rearm::Atomically`]. The `kvm-log`
+    /// Page ranges protected or unprotected so far, apart from hot/cold transitions and scans that protect. The `kvm-log`
     /// tracker counts its requests to rearm pages.
     pub protect_calls: u64,
+    /// The faults so far that have waited for the engine.
+    pub waiting_faults: u64,
 }
 
 impl Counts {
@@ -113,8 +112,8 @@ pub(super) enum HookPoint {
 pub(super) struct Parts {
     pub(super) cold: Userfault,
     pub(super) scanner: Option<Scanner>,
-    /// Whether to keep a working set.
-    pub(super) compares: bool,
+    /// The capacity of the working set, if there is one.
+    pub(super) working_set: Option<u16>,
     pub(super) ram: SharedMapping,
     pub(super) layout: Layout,
     pub(super) mappings_max: usize,
@@ -125,12 +124,14 @@ impl TrackedRam {
     pub(super) fn new(parts: Parts) -> Result<Self, TrackerError> {
         let pages = parts.ram.bytes() / PAGE_BYTES;
         let hotness = Hotness::new(pages, parts.mappings_max);
+        let scan =
+            (parts.scanner.as_ref()).map_or(Ok(Duration::ZERO), |it| it.time(&parts.layout))?;
         let tracked_ram = Self {
             cold: parts.cold,
             scanner: parts.scanner,
             working_set: (parts
-                .compares
-                .then(|| WorkingSet::new(pages, working_set::capacity(pages)))
+                .working_set
+                .map(|it| WorkingSet::new(pages, it))
                 .transpose())
             .map_err(TrackerError::call("allocating the working set"))?,
             before: PrefaultedBuffer::new(CHUNK_PAGES * PAGE_BYTES)
@@ -139,11 +140,13 @@ impl TrackedRam {
             ram: parts.ram,
             layout: parts.layout,
             hotness,
+            costs: Costs::new(scan, Instant::now()),
+            sweeps: Sweeps::new(pages),
             dirty: PageSet::new(pages),
             protect_calls: 0,
-            write_faults: WriteFaults::default(),
+            waiting_faults: 0,
+            write_faults: 0,
             unfaulted: 0,
-            handler_load: HandlerLoad::new(Instant::now()),
             failed: false,
             failure: None,
             #[cfg(test)]
@@ -156,6 +159,11 @@ impl TrackedRam {
     fn register_all(&self) -> Result<(), TrackerError> {
         self.on(&self.cold, 0..self.dirty.capacity(), Userfault::register)
             .map_err(TrackerError::call("UFFDIO_REGISTER"))
+    }
+
+    /// Registers a range outside the layout for write protection.
+    pub(super) fn register_other(&self, start: u64, bytes: u64) -> Result<(), TrackerError> {
+        (self.cold.register(start, bytes)).map_err(TrackerError::call("UFFDIO_REGISTER"))
     }
 
     /// Restores the initial state after a failure.
@@ -173,11 +181,12 @@ impl TrackedRam {
             hot_pages: self.hotness.hot_pages(),
             compared_pages: self.working_set.as_ref().map_or(0, WorkingSet::count),
             protect_calls: self.protect_calls,
+            waiting_faults: self.waiting_faults,
         }
     }
 
     pub(super) fn take_write_faults(&mut self) -> WriteFaults {
-        self.write_faults.take()
+        WriteFaults::take(&mut self.write_faults, self.costs.fault())
     }
 
     /// Ages the working set.
@@ -237,45 +246,48 @@ impl TrackedRam {
         result
     }
 
-    /// Resolves one pending write fault, or else heats a queued chunk. Returns false if there is no work or tracking has failed.
+    /// Resolves one pending write fault, and heats one chunk. Returns false if there is no work or tracking has failed.
     pub(super) fn handle_next_fault(&mut self, may_heat: bool) -> bool {
         if self.failed {
             return false;
         }
-        let began = Instant::now();
-        let handled = match self.cold.next_fault() {
-            Ok(None) => return may_heat && self.heat_queued(),
-            Ok(Some(address)) => self.handle_fault(address, may_heat),
-            Err(error) => Err(TrackerError::call("reading a userfaultfd")(error)),
-        };
-        let time = began.elapsed();
-        self.write_faults.record_time(time);
-        self.handler_load.add(time);
-        handled.map_err(|error| self.fail(error)).is_ok()
+        // Several vCPUs can keep a fault pending at all times, so heating cannot wait for a break.
+        let worked =
+            (self.handle_fault()).and_then(|had_fault| Ok((may_heat && self.heat()?) || had_fault));
+        worked.map_err(|error| self.fail(error)) == Ok(true)
     }
 
-    fn handle_fault(&mut self, address: u64, may_heat: bool) -> Result<(), TrackerError> {
+    /// Returns false if no fault is pending.
+    fn handle_fault(&mut self) -> Result<bool, TrackerError> {
+        let began = Instant::now();
+        let fault = self.cold.next_fault();
+        let Some(address) = fault.map_err(TrackerError::call("reading a userfaultfd"))? else {
+            return Ok(false);
+        };
         let page = self.layout.page_at(address).ok_or_else(|| {
             let error =
                 io::Error::other(format!("fault address {address:#x} is outside guest RAM"));
             TrackerError::call("reading a userfaultfd")(error)
         })?;
+        self.waiting_faults += 1;
         self.hook(HookPoint::Fault, &(page..page + 1));
-        let chunk = self.hotness.chunk_of(page);
-        if self.hotness.is_hot(chunk) {
+        if self.hotness.is_hot(page / CHUNK_PAGES) {
             // The chunk turned hot after this fault was queued.
-            return self.wake(page..page + 1);
+            return self.wake(page..page + 1).map(|()| true);
         }
-        let pages = match self.hotness.write(page, may_heat && self.scanner.is_some()) {
-            FaultAction::MakeHot if self.make_hot(chunk)? => return Ok(()),
-            FaultAction::MarkChunkDirty => page..self.hotness.pages_of(chunk..chunk + 1).end,
-            FaultAction::MakeHot | FaultAction::MarkDirty => page..page + 1,
-        };
+        let window = self.sweeps.window(page);
+        let pages = window.clone().unwrap_or(page..page + 1);
         self.dirty.insert(pages.clone());
         self.unfaulted += pages.len() - 1;
         self.protect_calls += 1;
         self.on(&self.cold, pages, Userfault::unprotect)
-            .map_err(TrackerError::call("UFFDIO_WRITEPROTECT"))
+            .map_err(TrackerError::call("UFFDIO_WRITEPROTECT"))?;
+        self.costs.record_fault(began.elapsed());
+        // In hot RAM, a sequential writer would fault on every page.
+        if window.is_none() && self.scanner.is_some() {
+            self.hotness.credit(page, self.costs.prices());
+        }
+        Ok(true)
     }
 
     /// Runs the test hook, which may simulate guest writes to `pages`.
@@ -322,6 +334,12 @@ impl TrackedRam {
         Ok(calls)
     }
 
+    /// Makes the policy independent of this host's speed.
+    #[cfg(test)]
+    pub(super) fn fix_costs(&mut self) {
+        self.costs.fix();
+    }
+
     /// Installs a test hook.
     #[cfg(test)]
     pub(super) fn set_hook(&mut self, hook: super::tests::TestHook) {
@@ -343,10 +361,9 @@ impl TrackedRam {
 
     /// Removes all write protection and wakes all writers, because QEMU cannot stop a vCPU that is blocked in a fault.
     fn unprotect_all(&self) {
-        let chunks = self.hotness.chunk_of(self.dirty.capacity() - 1) + 1;
         // Unregister each chunk from both descriptors, because its owner is unknown after a failed transition. A call on a
         // larger range could stop at the first chunk that the descriptor does not own.
-        for chunk in 0..chunks {
+        for chunk in 0..self.hotness.chunks() {
             let pages = self.hotness.pages_of(chunk..chunk + 1);
             let hot = self.scanner.as_ref().map(|scanner| &scanner.hot);
             for by in std::iter::once(&self.cold).chain(hot) {

@@ -27,7 +27,7 @@ use crate::sys::memory::{PrefaultedBuffer, SharedMapping};
 /// at every walk.
 const RAM_SHARE: usize = 256;
 /// Bounds of the capacity: 16 MiB and 128 MiB of reference copies. The upper one bounds the comparison time in a pause.
-const CAPACITY_MIN_PAGES: u16 = 4096;
+pub(super) const CAPACITY_MIN_PAGES: u16 = 4096;
 const CAPACITY_MAX_PAGES: u16 = 32_768;
 /// Checkpoints without a change after which a member is protected again. That many comparisons cost about as much as
 /// protecting the page once and taking its faults.

@@ -176,10 +176,10 @@ fn connect(
         .map_err(call("setting a time-out"))?;
     let kind = platform.tracker.kind;
     let handles = match (descriptor::receive(preload), dirty_log) {
-        (Ok([userfault, _]), Some(socket)) => {
+        (Ok(pair), Some(socket)) => {
             let library = Library::connect(socket, QMP_TIMEOUT)
                 .map_err(call("mapping guest RAM for KVM's dirty log"))?;
-            Some(Handles::KvmLog(userfault, library))
+            Some(Handles::KvmLog(pair, library))
         }
         (Ok(pair), None) => Strategy::of(kind, strategy_accel(platform.accel.accel))
             .map(|strategy| Handles::PageTables(pair, strategy)),

@@ -43,13 +43,13 @@ pub fn start_as(
     Ok((guest, spec))
 }
 
-/// The tracker that `auto` selects on this kernel. A suite can name another one for KVM.
+/// The tracker that `auto` selects for a small guest on this kernel. A suite can name another one for KVM.
 pub fn default_tracker(accel: Accel) -> Kind {
     let requested = match accel {
         Accel::Kvm => serde_json::from_value(kvm::tracker()).expect("a tracker"),
         Accel::Tcg | Accel::Xen => TrackerPreference::Auto,
     };
-    choice::choose(requested, accel).expect("supported").kind
+    choice::choose(requested, accel, 0).expect("supported").kind
 }
 
 /// Like [`start`], with TCG and the default tracker, which all test hosts support.

@@ -16,8 +16,8 @@ use super::firmware::ram_file;
 use super::in_kvm_lab;
 use super::oracle::Oracle;
 use super::writer::{Area, start_guest};
-use crate::common::eventually;
 use crate::common::seccomp::disable_ioctl;
+use crate::common::{Lab, eventually};
 
 const KVM_CHECK_EXTENSION: u32 = 0xae03;
 const KVM_GET_DIRTY_LOG: u32 = 0x4010_ae42;
@@ -47,9 +47,18 @@ fn run_all_writers(oracle: &mut Oracle) -> BTreeSet<Area> {
     missed
 }
 
+/// Runs `test` with this kernel's source of QEMU's own writes, and then with minor faults.
+fn with_each_source(test: impl Fn(&Lab) + Sync) {
+    in_kvm_lab(&test);
+    in_kvm_lab(|lab| {
+        disable_ioctl(UFFDIO_WRITEPROTECT, libc::EINVAL);
+        test(lab);
+    });
+}
+
 #[test]
 fn no_kind_of_write_is_missed() {
-    in_kvm_lab(|lab| {
+    with_each_source(|lab| {
         let mut oracle = Oracle::new(start_guest(lab));
         assert_eq!(run_all_writers(&mut oracle), BTreeSet::new());
         let compared = |oracle: &Oracle| {
@@ -74,16 +83,26 @@ fn no_kind_of_write_is_missed() {
     });
 }
 
+/// After a failover, KVM has mapped no page. A guest that reads a large cache must not send all of it.
+#[test]
+fn first_read_of_a_page_is_not_a_write() {
+    in_kvm_lab(|lab| {
+        let mut oracle = Oracle::new(start_guest(lab));
+        assert_eq!(run_all_writers(&mut oracle), BTreeSet::new());
+        let reported = oracle.reported.runs().flatten().filter_map(Area::of);
+        assert_eq!(reported.filter(|area| *area == Area::Read).count(), 0);
+    });
+}
+
 #[test]
 fn oracle_fails_without_the_dirty_log() {
     in_kvm_lab(|lab| {
         disable_ioctl(KVM_GET_DIRTY_LOG, 0);
         let missed = run_all_writers(&mut Oracle::new(start_guest(lab)));
-        let logged = [Area::Vcpu, Area::Emulator, Area::Smm, Area::Kvmclock];
-        let expected = &Area::used() & &logged.into();
-        assert!(missed.is_superset(&expected), "{missed:?}");
+        let logged = [Area::Vcpu, Area::Emulator, Area::Kvmclock];
+        assert!(missed.is_superset(&logged.into()), "{missed:?}");
         assert!(
-            missed.is_disjoint(&[Area::Device, Area::Video].into()),
+            missed.is_disjoint(&[Area::Device, Area::Smm, Area::Video].into()),
             "{missed:?}"
         );
     });
@@ -92,6 +111,7 @@ fn oracle_fails_without_the_dirty_log() {
 #[test]
 fn oracle_fails_without_minor_faults() {
     in_kvm_lab(|lab| {
+        disable_ioctl(UFFDIO_WRITEPROTECT, libc::EINVAL);
         disable_ioctl(UFFDIO_REGISTER, 0);
         let missed = run_all_writers(&mut Oracle::new(start_guest(lab)));
         assert!(
@@ -103,8 +123,9 @@ fn oracle_fails_without_minor_faults() {
 }
 
 #[test]
-fn hole_in_guest_ram_fails_the_tracker_but_not_the_guest() {
+fn hole_in_guest_ram_fails_the_minor_faults_but_not_the_guest() {
     in_kvm_lab(|lab| {
+        disable_ioctl(UFFDIO_WRITEPROTECT, libc::EINVAL);
         let mut oracle = Oracle::new(start_guest(lab));
         let ram = ram_file(oracle.guest.pid());
         let (start, bytes) = (Area::Device.start() as u64, PAGE_BYTES as u64);
@@ -162,7 +183,7 @@ fn auto_selects_the_tracker_without_write_protection_and_explains_a_fallback() {
         (KVM_GET_DIRTY_LOG, 0, "does not log emulated atomic writes"),
     ] {
         in_kvm_lab(|_| {
-            let auto = || choose(TrackerPreference::Auto, Accel::Kvm).expect("always possible");
+            let auto = || choose(TrackerPreference::Auto, Accel::Kvm, 0).expect("always possible");
             assert_ne!(auto().kind, Kind::KvmLog);
             disable_ioctl(UFFDIO_WRITEPROTECT, libc::EINVAL);
             assert_eq!((auto().kind, auto().reason), (Kind::KvmLog, None));
@@ -173,7 +194,7 @@ fn auto_selects_the_tracker_without_write_protection_and_explains_a_fallback() {
                 choice.reason.as_ref().is_some_and(|it| it.contains(reason)),
                 "{choice:?}"
             );
-            let refusal = choose(TrackerPreference::KvmLog, Accel::Kvm).expect_err("refused");
+            let refusal = choose(TrackerPreference::KvmLog, Accel::Kvm, 0).expect_err("refused");
             assert!(refusal.contains(reason), "{refusal}");
         });
     }

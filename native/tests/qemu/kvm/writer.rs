@@ -30,6 +30,8 @@ pub enum Area {
     Kvmclock,
     /// A device in QEMU.
     Device,
+    /// Nothing, but vCPU 0 reads it.
+    Read,
     /// Nothing.
     Unused,
     /// vCPU 1, but only while QEMU replaces the memory slot of all these areas.
@@ -39,12 +41,13 @@ pub enum Area {
 }
 
 impl Area {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 9] = [
         Self::Vcpu,
         Self::Emulator,
         Self::Smm,
         Self::Kvmclock,
         Self::Device,
+        Self::Read,
         Self::Unused,
         Self::Sweep,
         Self::Video,
@@ -52,7 +55,9 @@ impl Area {
 
     /// The areas that the guest writes on this host.
     pub fn used() -> BTreeSet<Self> {
-        let is_used = |area: &Self| *area != Self::Unused && (*area != Self::Smm || has_smm());
+        let is_used = |area: &Self| {
+            ![Self::Read, Self::Unused].contains(area) && (*area != Self::Smm || has_smm())
+        };
         Self::ALL.into_iter().filter(is_used).collect()
     }
 
@@ -77,6 +82,7 @@ global_asm!(
     SMM = const Area::Smm.start(),
     KVMCLOCK = const Area::Kvmclock.start(),
     DEVICE = const Area::Device.start(),
+    READ = const Area::Read.start(),
     SWEEP = const Area::Sweep.start(),
     AREA_PAGES = const (1 << 20) / PAGE_BYTES,
     SWEEP_PAGES = const (Area::Video.start() - Area::Sweep.start()) / PAGE_BYTES,

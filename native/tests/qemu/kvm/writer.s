@@ -70,6 +70,8 @@ KEMARI_WRITER_FIRMWARE:
     incl .LSTEPS
     next_byte {VCPU}
     lock incb %es:(%edi)
+    next_byte {READ}
+    mov %es:(%edi), %al
     next_byte .LVIDEO
     incb %es:(%edi)
     next_byte {EMULATOR}

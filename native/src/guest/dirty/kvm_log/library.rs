@@ -45,10 +45,15 @@ impl Library {
         self.kvm_mapping
     }
 
+    /// Asks for KVM's dirty log. The next call must be [`Library::receive_log`].
+    pub(super) fn request_log(&mut self) -> Result<(), TrackerError> {
+        let sent = (self.channel.send(Message::Read)).and_then(|()| self.end_request());
+        sent.map_err(failed(READING))
+    }
+
     /// Adds the pages of KVM's dirty log to `pages`.
-    pub(super) fn read(&mut self, pages: &mut PageSet) -> Result<(), TrackerError> {
-        let result = (self.channel.send(Message::Read)).and_then(|()| self.exchange(Some(pages)));
-        result.map_err(failed("reading KVM's dirty log"))
+    pub(super) fn receive_log(&mut self, pages: &mut PageSet) -> Result<(), TrackerError> {
+        self.receive_reply(Some(pages)).map_err(failed(READING))
     }
 
     /// Requests a [`Message::Clear`]. It takes effect by the return of [`Library::finish`].
@@ -63,14 +68,18 @@ impl Library {
 
     /// Waits until the library has completed all requests.
     pub(super) fn finish(&mut self) -> Result<(), TrackerError> {
-        self.exchange(None).map_err(failed(REARMING))
+        let sent = self.end_request();
+        (sent.and_then(|()| self.receive_reply(None))).map_err(failed(REARMING))
     }
 
-    /// Ends the request and receives its reply. QEMU is not trusted, so every message is checked.
-    fn exchange(&mut self, mut pages: Option<&mut PageSet>) -> io::Result<()> {
+    fn end_request(&mut self) -> io::Result<()> {
         self.sequence += 1;
-        let (sequence, errno) = (self.sequence, 0);
-        self.channel.send(Message::End { sequence, errno })?;
+        let sequence = self.sequence;
+        self.channel.send(Message::End { sequence, errno: 0 })
+    }
+
+    /// Receives the reply to the last request. QEMU is not trusted, so every message is checked.
+    fn receive_reply(&mut self, mut pages: Option<&mut PageSet>) -> io::Result<()> {
         loop {
             match (self.channel.receive()?, &mut pages) {
                 (Message::Dirty(run), Some(pages)) if run.end <= pages.capacity() => {
@@ -87,6 +96,7 @@ impl Library {
     }
 }
 
+const READING: &str = "reading KVM's dirty log";
 const REARMING: &str = "rearming dirty pages in QEMU";
 
 /// The socket reports its timeout as `EAGAIN`.
@@ -132,7 +142,10 @@ mod tests {
 
     fn read(library: &mut Library) -> Result<usize, String> {
         let mut pages = PageSet::new(PAGES);
-        library.read(&mut pages).map_err(|error| chain(&error))?;
+        library.request_log().expect("send");
+        library
+            .receive_log(&mut pages)
+            .map_err(|error| chain(&error))?;
         Ok(pages.count())
     }
 

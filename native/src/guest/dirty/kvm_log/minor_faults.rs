@@ -8,7 +8,9 @@ use std::os::fd::OwnedFd;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use super::library::Library;
 use crate::guest::dirty::TrackerError;
+use crate::guest::dirty::costs::Estimate;
 use crate::guest::dirty::fault_handler::{self, FaultHandler, Ready};
 use crate::guest::dirty::layout::Layout;
 use crate::guest::dirty::write_faults::WriteFaults;
@@ -30,7 +32,10 @@ pub(super) struct MinorFaults {
 struct State {
     /// Includes every page that QEMU has mapped, apart from those that the library is about to unmap.
     mapped: PageSet,
-    count: WriteFaults,
+    /// The faults since [`MinorFaults::take_count`], and all faults.
+    count: usize,
+    total: u64,
+    time: Estimate,
     /// The error that has ended the fault handler.
     failure: Option<TrackerError>,
 }
@@ -48,15 +53,12 @@ impl MinorFaults {
             pages,
             state: Mutex::new(State {
                 mapped: PageSet::new(pages),
-                count: WriteFaults::default(),
+                count: 0,
+                total: 0,
+                time: Estimate::default(),
                 failure: None,
             }),
         })
-    }
-
-    /// QEMU's own mapping.
-    pub(super) fn layout(&self) -> &Layout {
-        &self.layout
     }
 
     /// Starts the fault handler. No other may be running. All pages count as mapped.
@@ -82,16 +84,29 @@ impl MinorFaults {
         state.failure.take().map_or(Ok(()), Err)
     }
 
-    /// Reduces `pages` to those that are mapped. The caller must unmap them.
-    pub(super) fn take_mapped(&self, pages: &mut PageSet) {
+    /// Reduces `pages` to those that are mapped, and asks `library` to unmap them.
+    pub(super) fn unmap(
+        &self,
+        pages: &mut PageSet,
+        library: &mut Library,
+    ) -> Result<(), TrackerError> {
         let mut state = self.lock();
         pages.intersect_with(&state.mapped);
         pages.runs().for_each(|run| state.mapped.remove(run));
+        drop(state);
+        (pages.runs().flat_map(|run| self.layout.spans(run)))
+            .try_for_each(|span| library.unmap(span.start..span.end))
     }
 
     /// Returns the faults since the last call.
     pub(super) fn take_count(&self) -> WriteFaults {
-        self.lock().count.take()
+        let state = &mut *self.lock();
+        WriteFaults::take(&mut state.count, state.time.get())
+    }
+
+    /// The number of all faults so far.
+    pub(super) fn total(&self) -> u64 {
+        self.lock().total
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -133,8 +148,9 @@ impl MinorFaults {
         for span in self.layout.spans(page..page + 1) {
             self.userfault.map(span.start, span.end - span.start)?;
         }
-        state.count.add(1);
-        state.count.record_time(began.elapsed());
+        state.count += 1;
+        state.total += 1;
+        state.time.record(began.elapsed());
         Ok(())
     }
 

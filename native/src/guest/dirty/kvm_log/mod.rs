@@ -1,37 +1,35 @@
-//! The `kvm-log` tracker, for kernels that cannot write-protect shared memory. QEMU's process maps the memory file twice.
+//! The `kvm-log` tracker, in which KVM finds the writes of the vCPUs. QEMU's process maps the memory file twice.
 //!
 //! ```text
-//!  vCPUs and KVM ──► KVM's mapping  ──► KVM's dirty log ──► library.rs ──────┐
-//!                                                                            ├──► dirty pages
-//!  QEMU's devices ─► QEMU's mapping ──► minor faults ─────► minor_faults.rs ─┘
+//!  vCPUs and KVM ──► KVM's mapping  ──► KVM's dirty log ──► library.rs ──┐
+//!                                                                        ├──► dirty pages
+//!  QEMU's devices ─► QEMU's mapping ──► write protection ─► devices.rs ──┘
+//!                                       or minor faults
 //! ```
-//! Video memory has only QEMU's mapping. A page stays dirty in either source until it is rearmed: the preload library then
-//! clears it in the log and unmaps it for QEMU. Members of the [`WorkingSet`] are not rearmed.
+//! It needs two sources, because KVM's log omits QEMU's own writes. Video memory and system management mode use only QEMU's
+//! mapping. A page stays dirty in the log, or mapped after a minor fault, until the preload library rearms it. Members of the
+//! [`WorkingSet`] are not rearmed.
 //!
 //! Invariant: a page changed since the last collection is in `dirty`, is dirty in a source, or is a member of the working set.
 //!
-//! No source sees a write to a pinned page after its rearming. QEMU must therefore use neither `O_DIRECT` nor vhost, as with
-//! write protection.
+//! No source sees a write to a pinned page after its rearming. QEMU must therefore use neither `O_DIRECT` nor vhost.
 //!
-//! RHEL 9 needs this tracker. It needs two sources, because KVM's log omits QEMU's own writes, and QEMU uses the log of video
-//! memory for its display. It is not the default on other kernels: a scan takes time in proportion to RAM, and QEMU's reads fault
-//! too.
+//! KVM logs a page as dirty when it maps the page writable, which it does for a read if the host's page table entry allows
+//! writes. With write protection, a read creates a read-only entry. With minor faults, the first read counts as a write.
 
+mod devices;
 mod library;
 mod minor_faults;
 
 use std::ops::Range;
 use std::os::fd::OwnedFd;
-use std::sync::Arc;
 
+use self::devices::Devices;
 pub use self::library::Library;
-use self::minor_faults::MinorFaults;
-use super::fault_handler::FaultHandler;
-use super::layout::Layout;
 use super::tracked_ram::Counts;
 use super::working_set::{self, UNPROTECTED_MAX_PAGES, WorkingSet};
 use super::write_faults::WriteFaults;
-use super::{Purpose, TrackerError};
+use super::{PageTables, Purpose, TrackerError};
 use crate::limits::{PAGE_BYTES, REARMED_AT_ONCE_PAGES};
 use crate::support::page_set::PageSet;
 use crate::sys::memory::{MemoryFile, SharedMapping};
@@ -43,9 +41,7 @@ const WORKING_SET_SHARE: usize = 160;
 /// The tracker and its thread.
 #[derive(Debug)]
 pub struct KvmLog {
-    /// `None` before tracking begins.
-    fault_handler: Option<FaultHandler>,
-    faults: Arc<MinorFaults>,
+    devices: Devices,
     library: Library,
     /// The engine's own mapping.
     ram: SharedMapping,
@@ -62,19 +58,17 @@ pub struct KvmLog {
 }
 
 impl KvmLog {
-    /// Attaches to the memory file `ram` in process `pid`, using an unused userfaultfd of that process.
+    /// Attaches to the memory file `ram` in process `pid`, using two unused userfaultfds of that process.
     pub(super) fn attach(
         pid: u32,
-        userfault: OwnedFd,
+        userfaults: [OwnedFd; 2],
         library: Library,
         ram: &MemoryFile,
     ) -> Result<Self, TrackerError> {
-        let layout = Layout::of(pid, ram, Some(library.kvm_mapping()))?;
         let pages = ram.bytes() / PAGE_BYTES;
         let share = u16::try_from(pages / WORKING_SET_SHARE).unwrap_or(u16::MAX);
         Ok(Self {
-            fault_handler: None,
-            faults: Arc::new(MinorFaults::new(userfault, layout, pages)?),
+            devices: Devices::attach(pid, userfaults, &library, ram)?,
             library,
             ram: SharedMapping::new(ram).map_err(TrackerError::call("mmap"))?,
             working_set: WorkingSet::new(pages, working_set::capacity(pages).min(share))
@@ -89,16 +83,24 @@ impl KvmLog {
 
     /// See [`super::Tracker::stop_thread`].
     pub(super) fn stop_thread(&mut self) {
-        self.fault_handler = None;
+        self.devices.stop_thread();
+    }
+
+    /// The tracker of QEMU's mapping, if the kernel has write protection.
+    pub(super) fn page_tables(&mut self) -> Option<&mut PageTables> {
+        match &mut self.devices {
+            Devices::PageTables(tables) => Some(tables),
+            Devices::MinorFaults { .. } => None,
+        }
     }
 
     /// See [`super::Tracker::begin`].
     pub(super) fn begin(&mut self) -> Result<(), TrackerError> {
         self.is_complete = false;
-        self.fault_handler = None;
-        self.fault_handler = Some(self.faults.start()?);
+        self.devices.begin()?;
         // The library clears only pages that it has reported.
-        self.library.read(&mut self.dirty)?;
+        self.library.request_log()?;
+        self.library.receive_log(&mut self.dirty)?;
         self.dirty.clear();
         self.rearming.clear();
         self.working_set.clear();
@@ -113,7 +115,10 @@ impl KvmLog {
         self.unarmed.start = self.unarmed.end.min(start + REARMED_AT_ONCE_PAGES);
         self.rearming.insert(start..self.unarmed.start);
         self.checked(Self::rearm)?;
-        Ok(self.unarmed.is_empty())
+        let are_devices_armed = self
+            .page_tables()
+            .map_or(Ok(true), PageTables::protect_more)?;
+        Ok(are_devices_armed && self.unarmed.is_empty())
     }
 
     /// See [`super::Tracker::collect`].
@@ -137,8 +142,13 @@ impl KvmLog {
     }
 
     fn find_written(&mut self, pages: &mut PageSet, purpose: Purpose) -> Result<(), TrackerError> {
-        self.library.read(&mut self.dirty)?;
-        self.faults.add_mapped_to(&mut self.dirty)?;
+        // The library reads the log meanwhile.
+        self.library.request_log()?;
+        let found = match &mut self.devices {
+            Devices::PageTables(tables) => tables.collect(pages, purpose),
+            Devices::MinorFaults { faults, .. } => faults.add_mapped_to(&mut self.dirty),
+        };
+        self.library.receive_log(&mut self.dirty).and(found)?;
         self.working_set.exclude(&mut self.dirty);
         pages.union_with(&self.dirty);
         if purpose == Purpose::Capture || self.dirty.count() > UNPROTECTED_MAX_PAGES {
@@ -155,17 +165,16 @@ impl KvmLog {
         Ok(())
     }
 
-    /// Makes both sources report the next write to the pages of `rearming`.
+    /// Makes the log and the minor faults report the next write to the pages of `rearming`.
     fn rearm(&mut self) -> Result<(), TrackerError> {
         if self.rearming.is_empty() {
             return Ok(());
         }
         self.rearm_requests += 1;
         (self.rearming.runs()).try_for_each(|run| self.library.clear(run))?;
-        self.faults.take_mapped(&mut self.rearming);
-        let layout = self.faults.layout();
-        (self.rearming.runs().flat_map(|run| layout.spans(run)))
-            .try_for_each(|span| self.library.unmap(span.start..span.end))?;
+        if let Devices::MinorFaults { faults, .. } = &self.devices {
+            faults.unmap(&mut self.rearming, &mut self.library)?;
+        }
         self.rearming.clear();
         self.library.finish()
     }
@@ -182,15 +191,23 @@ impl KvmLog {
 
     /// See [`super::Tracker::take_write_faults`]. Faults that KVM resolves itself are not counted.
     pub(super) fn take_write_faults(&self) -> WriteFaults {
-        self.faults.take_count()
+        match &self.devices {
+            Devices::PageTables(tables) => tables.take_write_faults(),
+            Devices::MinorFaults { faults, .. } => faults.take_count(),
+        }
     }
 
     /// See [`super::Tracker::counts`].
     pub(super) fn counts(&self) -> Counts {
-        Counts {
-            hot_pages: 0,
-            compared_pages: self.working_set.count(),
-            protect_calls: self.rearm_requests,
-        }
+        let mut counts = match &self.devices {
+            Devices::PageTables(tables) => tables.counts(),
+            Devices::MinorFaults { faults, .. } => Counts {
+                waiting_faults: faults.total(),
+                ..Counts::default()
+            },
+        };
+        counts.compared_pages += self.working_set.count();
+        counts.protect_calls += self.rearm_requests;
+        counts
     }
 }

@@ -68,7 +68,7 @@ fn no_transition_occurs_during_a_pause() {
         let name = rig.name.clone();
         let hot_pages = |rig: &Rig| rig.counts().hot_pages;
         // Write each page once, so that none joins the working set and keeps the chunk hot.
-        rig.write_all(0..10);
+        rig.write_all((0..10).rev());
         rig.collect();
         let hot = hot_pages(&rig);
         assert!(hot > 0, "{name}");
@@ -79,7 +79,7 @@ fn no_transition_occurs_during_a_pause() {
         }
         assert_eq!(rig.ram_lock().cool(), Cooled::NotNow, "{name}");
         // Simulate a vCPU that has not stopped yet.
-        rig.write_all(2000..2010);
+        rig.write_all((2000..2010).rev());
         assert_eq!(hot_pages(&rig), hot, "{name}");
         rig.tracker.end_pause();
         assert_eq!(rig.collect(), (2000..2010).collect::<Vec<_>>(), "{name}");
@@ -168,7 +168,7 @@ fn failure_unblocks_writers_and_allows_a_reset() {
 fn kvm_scan_is_read_only_and_only_dirty_ranges_are_protected() {
     Rig::each_scanning(PAGES, |mut rig, strategy| {
         let (name, only_reads) = (rig.name.clone(), strategy == Strategy::ScanAndCompare);
-        rig.write_all(30..40);
+        rig.write_all((30..40).rev());
         rig.collect();
         let found = Arc::new(Mutex::new(Vec::new()));
         let pagemap = Pagemap::open(std::process::id()).expect("open pagemap");

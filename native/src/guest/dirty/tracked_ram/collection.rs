@@ -1,19 +1,21 @@
 //! One collection: scans the hot chunks, protects the written pages again and compares the working set.
 
-use std::io;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use super::{HookPoint, TrackedRam};
-use crate::guest::dirty::layout::Span;
+use crate::guest::dirty::costs::Prices;
+use crate::guest::dirty::hotness::CHUNK_PAGES;
+use crate::guest::dirty::hotness::Hotness;
+use crate::guest::dirty::sweeps::SEQUENTIAL_PAGES;
 use crate::guest::dirty::working_set::UNPROTECTED_MAX_PAGES;
 use crate::guest::dirty::{Purpose, TrackerError};
-use crate::limits::{SCAN_REGIONS, SHARED_MIN_RUNS};
+use crate::limits::SHARED_MIN_RUNS;
 use crate::support::page_set::PageSet;
 use crate::sys::helpers;
-use crate::sys::pagemap::{Pagemap, Rearm, Region};
+use crate::sys::pagemap::Rearm;
 
 /// A thread scans or protects this many pages of RAM at a time.
 const STRIPE_PAGES: usize = 8192;
@@ -27,23 +29,22 @@ impl TrackedRam {
         purpose: Purpose,
         is_paused: bool,
     ) -> Result<(), TrackerError> {
+        let scan_ns = self.costs.record_collection(Instant::now(), is_paused);
+        self.hotness.charge(scan_ns);
+        self.sweeps.tick();
         let is_large = self.hotness.hot_pages() >= SHARED_SCAN_MIN_PAGES;
         self.scan_hot_chunks(pages, purpose, is_paused && is_large)?;
-        // A guest that queues for the fault handler writes few pages per collection. Its chunks must still turn hot.
-        if !self.handler_load.was_busy(Instant::now()) {
-            self.hotness.tick();
-        }
         if let Some(working_set) = &mut self.working_set {
             working_set.exclude(&mut self.dirty);
             if purpose == Purpose::Count && self.dirty.count() <= UNPROTECTED_MAX_PAGES {
                 pages.union_with(&self.dirty);
                 return self.compare_working_set(pages);
             }
-            self.write_faults.add(working_set.admit(&mut self.dirty));
+            self.write_faults += working_set.admit(&mut self.dirty);
         }
         let unfaulted = std::mem::take(&mut self.unfaulted);
-        self.write_faults
-            .add(self.dirty.count().saturating_sub(unfaulted));
+        self.write_faults += self.dirty.count().saturating_sub(unfaulted);
+        credit_saved_faults(&mut self.hotness, &self.dirty, self.costs.prices());
         pages.union_with(&self.dirty);
         self.protect_calls += self.protect_dirty(is_paused)?;
         self.dirty.clear();
@@ -95,16 +96,21 @@ impl TrackedRam {
         let spans = ranges(0, |from| self.hotness.next_hot(from, STRIPE_PAGES))
             .flat_map(|run| self.layout.spans(run));
         helpers::try_for_each(is_shared, spans, |span| {
-            scan(&scanner.pagemap, span, rearm, &found)
+            scanner.scan(span, rearm, |runs| {
+                let mut found = found.lock().unwrap_or_else(PoisonError::into_inner);
+                runs.for_each(|run| found.insert(run));
+            })
         })?;
+        if rearm == Rearm::Atomically {
+            credit_saved_faults(&mut self.hotness, &self.scanned, self.costs.prices());
+        }
         for written in self.scanned.runs() {
             self.hook(HookPoint::Found, &written);
-            self.hotness.written(written.clone());
             match (scanner.rearm, purpose) {
                 (Rearm::Atomically, Purpose::Capture) => {
                     // The transition of the chunk may have found the same writes.
                     self.dirty.remove(written.clone());
-                    self.write_faults.add(written.len());
+                    self.write_faults += written.len();
                     pages.insert(written);
                 }
                 (Rearm::Atomically, Purpose::Count) => pages.insert(written),
@@ -128,54 +134,19 @@ impl TrackedRam {
     }
 }
 
+/// Credits the hot pages of `protected` with the faults that they would have taken in cold RAM.
+fn credit_saved_faults(hotness: &mut Hotness, protected: &PageSet, prices: Prices) {
+    for page in protected.runs().flat_map(|run| run.take(SEQUENTIAL_PAGES)) {
+        if hotness.is_hot(page / CHUNK_PAGES) {
+            hotness.credit(page, prices);
+        }
+    }
+}
+
 /// Calls `next` with `from`, and then with the end of each result.
 fn ranges(
     from: usize,
     next: impl Fn(usize) -> Option<Range<usize>>,
 ) -> impl Iterator<Item = Range<usize>> {
     std::iter::successors(next(from), move |last| next(last.end))
-}
-
-/// Adds the written pages of `span` to `found`.
-fn scan(
-    pagemap: &Pagemap,
-    span: Span,
-    rearm: Rearm,
-    found: &Mutex<&mut PageSet>,
-) -> Result<(), TrackerError> {
-    let (mut regions, mut from) = ([Region::default(); SCAN_REGIONS], span.start);
-    while from < span.end {
-        let (count, walked) = (pagemap.scan(from, span.end, rearm, &mut regions))
-            .map_err(TrackerError::call("PAGEMAP_SCAN"))?;
-        let mut found = found.lock().unwrap_or_else(PoisonError::into_inner);
-        for region in &regions[..count] {
-            found.insert(span.page_at(region.start)..span.page_at(region.end));
-        }
-        from = step(from, walked)?;
-    }
-    Ok(())
-}
-
-/// Returns the address at which the scan continues. Fails if it made no progress.
-fn step(from: u64, walked: u64) -> Result<u64, TrackerError> {
-    if walked <= from {
-        // Stopping silently would treat the remaining pages as clean.
-        let stuck = io::Error::other(format!("the scan made no progress at address {from:#x}"));
-        return Err(TrackerError::call("PAGEMAP_SCAN")(stuck));
-    }
-    Ok(walked)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn scan_without_progress_is_an_error() {
-        assert_eq!(step(4096, 8192).expect("progress"), 8192);
-        for walked in [0, 4096] {
-            let error = step(4096, walked).expect_err("no progress");
-            assert!(crate::support::report::chain(&error).contains("0x1000"));
-        }
-    }
 }

@@ -6,84 +6,52 @@ use std::time::Instant;
 
 use super::{HookPoint, TrackedRam};
 use crate::guest::dirty::TrackerError;
-use crate::guest::dirty::layout::Span;
 use crate::limits::PAGE_BYTES;
-use crate::sys::memory::SharedMapping;
-use crate::sys::pagemap::{Rearm, Region};
+use crate::sys::pagemap::Rearm;
 use crate::sys::userfault::Userfault;
 
-fn snapshot(ram: &SharedMapping, pages: Range<usize>, into: &mut [u8]) {
-    ram.copy_out(
-        pages.start * PAGE_BYTES,
-        &mut into[..pages.len() * PAGE_BYTES],
-    );
-}
-
 impl TrackedRam {
-    /// False if there is no scanner, or if QEMU has too many mappings for another hot chunk.
-    pub(super) fn make_hot(&mut self, chunk: usize) -> Result<bool, TrackerError> {
+    /// Heats the next chunk that the policy names. Returns false if it made no progress.
+    pub(super) fn heat(&mut self) -> Result<bool, TrackerError> {
+        (self.hotness.next_to_heat()).map_or(Ok(false), |chunk| self.switch(chunk))
+    }
+
+    /// Cools the next chunk that the policy names. Returns false if it made no progress.
+    pub(in super::super) fn cool(&mut self) -> bool {
+        let cooled = (self.hotness.next_to_cool()).map_or(Ok(false), |chunk| self.switch(chunk));
+        cooled.map_err(|error| self.fail(error)) == Ok(true)
+    }
+
+    /// Makes a cold chunk hot, or a hot chunk cold. False if there is no scanner, or if QEMU has too many mappings.
+    fn switch(&mut self, chunk: usize) -> Result<bool, TrackerError> {
         let Some(scanner) = &self.scanner else {
             return Ok(false);
         };
+        let began = Instant::now();
         let pages = self.hotness.pages_of(chunk..chunk + 1);
-        snapshot(&self.ram, pages.clone(), &mut self.before);
-        let changed = self.change(pages.clone(), &self.cold, &scanner.hot)?;
-        if changed {
-            self.hotness.mark_hot(chunk);
+        // Copy before scanning. The scan then finds earlier writes, and the comparison finds later ones.
+        let before = &mut self.before[..pages.len() * PAGE_BYTES];
+        self.ram.copy_out(pages.start * PAGE_BYTES, before);
+        let changed = if self.hotness.is_hot(chunk) {
+            self.hook(HookPoint::Transition, &pages);
+            for span in self.layout.spans(pages.clone()) {
+                scanner.scan(span, Rearm::ByCaller, |runs| {
+                    runs.for_each(|run| self.dirty.insert(run));
+                })?;
+            }
+            self.hook(HookPoint::Transition, &pages);
+            self.change(pages.clone(), &scanner.hot, &self.cold)?
+        } else {
+            let changed = self.change(pages.clone(), &self.cold, &scanner.hot)?;
             // Unregistering does not wake blocked writers.
             self.wake(pages.clone())?;
-        }
-        self.mark_changed_pages(pages);
-        Ok(changed)
-    }
-
-    /// Heats the next queued chunk. Returns false if it made no progress.
-    pub(super) fn heat_queued(&mut self) -> bool {
-        let began = Instant::now();
-        let heated = (self.hotness.next_queued()).map_or(Ok(false), |chunk| self.make_hot(chunk));
-        self.handler_load.add(began.elapsed());
-        heated.map_err(|error| self.fail(error)) == Ok(true)
-    }
-
-    /// Cools a batch of idle chunks. Returns false if it made no progress.
-    pub(in super::super) fn cool(&mut self) -> bool {
-        let Some(chunks) = self.hotness.idle() else {
-            return false;
+            changed
         };
-        match self.make_cold(chunks) {
-            Ok(done) => done,
-            Err(error) => {
-                self.fail(error);
-                false
-            }
-        }
-    }
-
-    fn make_cold(&mut self, chunks: Range<usize>) -> Result<bool, TrackerError> {
-        let scanner = self.scanner.as_ref().expect("hot chunks need a scanner");
-        let pages = self.hotness.pages_of(chunks.clone());
-        // Copy before scanning. The scan then finds earlier writes, and the comparison finds later ones.
-        snapshot(&self.ram, pages.clone(), &mut self.before);
-        self.hook(HookPoint::Transition, &pages);
-        let mut written = 0;
-        for Span { start, end, .. } in self.layout.spans(pages.clone()) {
-            let (found, _) = scanner
-                .pagemap
-                .scan(start, end, Rearm::ByCaller, &mut [Region::default()])
-                .map_err(TrackerError::call("PAGEMAP_SCAN"))?;
-            written += found;
-        }
-        if written > 0 {
-            // The chunk is no longer idle. Its pages stay dirty for the next collection.
-            self.hotness.written(pages);
-            return Ok(true);
-        }
-        self.hook(HookPoint::Transition, &pages);
-        let changed = self.change(pages.clone(), &scanner.hot, &self.cold)?;
-        if changed {
-            self.hotness.cool(chunks);
-        }
         self.mark_changed_pages(pages);
+        if changed {
+            self.hotness.changed(chunk);
+            self.costs.record_transition(began.elapsed());
+        }
         Ok(changed)
     }
 
@@ -127,26 +95,28 @@ impl TrackedRam {
     /// Forces a hot/cold transition of one chunk.
     #[cfg(test)]
     pub(in super::super) fn force_transition(&mut self, number: u64) {
-        let chunks = self.hotness.chunk_of(self.dirty.capacity() - 1) + 1;
-        let chunk = usize::try_from(number).expect("64 bits") % chunks;
-        let done = if self.hotness.is_hot(chunk) {
-            self.make_cold(chunk..chunk + 1)
-        } else {
-            self.make_hot(chunk)
-        };
-        assert_eq!(done.expect("changed"), self.scanner.is_some());
+        let chunk = usize::try_from(number).expect("64 bits") % self.hotness.chunks();
+        assert_eq!(self.switch(chunk).expect("changed"), self.scanner.is_some());
+        let pages = self.hotness.pages_of(chunk..chunk + 1);
+        if self.hotness.is_hot(chunk) {
+            // Without a balance, the fault handler would cool the chunk at once.
+            pages.for_each(|page| self.hotness.credit(page, self.costs.prices()));
+        }
     }
 
     /// Simulates a failed transition: chunk `first` has the wrong userfaultfd and the next chunk has none.
     #[cfg(test)]
     pub(in super::super) fn corrupt_registration(&mut self, first: usize) {
-        assert_eq!(
-            self.make_hot(first).expect("changed"),
-            self.scanner.is_some()
-        );
-        self.hotness.cool(first..first + 1);
+        if self.switch(first).expect("changed") {
+            self.hotness.changed(first);
+        }
         let next = self.hotness.pages_of(first + 1..first + 2);
-        self.on(&self.cold, next, Userfault::unregister)
+        let hot = self
+            .scanner
+            .as_ref()
+            .filter(|_| self.hotness.is_hot(first + 1));
+        let owner = hot.map_or(&self.cold, |scanner| &scanner.hot);
+        self.on(owner, next, Userfault::unregister)
             .expect("unregistered");
     }
 }
