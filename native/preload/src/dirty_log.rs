@@ -9,7 +9,6 @@ mod vcpus;
 
 use std::ffi::{c_int, c_void};
 use std::io;
-use std::mem::MaybeUninit;
 use std::ops::Range;
 use std::os::fd::FromRawFd;
 use std::os::unix::net::UnixStream;
@@ -19,6 +18,7 @@ use std::{ptr, thread};
 use kemari_dirty_log::{Channel, Message};
 
 use crate::confine::with_signals_blocked;
+use crate::file_identity::{FileIdentity, status_of};
 use crate::kvm;
 
 /// `KVM_CAP_MANUAL_DIRTY_LOG_PROTECT2` and its flag `KVM_DIRTY_LOG_INITIALLY_SET`.
@@ -27,7 +27,7 @@ const INITIALLY_SET: c_int = 2;
 
 /// The engine's memory file.
 struct MemoryFile {
-    identity: (libc::dev_t, libc::ino_t),
+    identity: FileIdentity,
     /// The address of KVM's mapping.
     in_kvm: u64,
 }
@@ -59,21 +59,15 @@ pub(crate) fn init([socket, file]: [c_int; 2]) {
 }
 
 fn map(file: c_int) -> Option<MemoryFile> {
-    let status = status_of(file)?;
-    let bytes = usize::try_from(status.st_size).ok()?;
+    let identity = FileIdentity::of(file)?;
+    let bytes = usize::try_from(status_of(file)?.st_size).ok()?;
     let access = libc::PROT_READ | libc::PROT_WRITE;
     // SAFETY: a new mapping at an address of the kernel's choice.
     let start = unsafe { libc::mmap(ptr::null_mut(), bytes, access, libc::MAP_SHARED, file, 0) };
     (start != libc::MAP_FAILED).then(|| MemoryFile {
-        identity: (status.st_dev, status.st_ino),
+        identity,
         in_kvm: start.addr() as u64,
     })
-}
-
-fn status_of(descriptor: c_int) -> Option<libc::stat> {
-    let mut status = MaybeUninit::uninit();
-    // SAFETY: `status` is a valid local, which a successful call fills.
-    unsafe { (libc::fstat(descriptor, status.as_mut_ptr()) == 0).then(|| status.assume_init()) }
 }
 
 /// Whether the engine uses this tracker.
@@ -84,7 +78,7 @@ pub(crate) fn is_enabled() -> bool {
 /// Records that QEMU has mapped the start of the file `descriptor` at `addresses`.
 pub(crate) fn note_mapping(descriptor: c_int, addresses: Range<u64>) {
     if let Some(file) = FILE.get()
-        && status_of(descriptor).is_some_and(|it| (it.st_dev, it.st_ino) == file.identity)
+        && FileIdentity::of(descriptor) == Some(file.identity)
     {
         let _ = IN_QEMU.set(addresses);
     }

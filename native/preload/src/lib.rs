@@ -4,6 +4,7 @@
 //! - it gives the engine access to KVM's dirty log: see [`dirty_log`];
 //! - it backs video memory with the engine's memory file: see [`video`];
 //! - it gives QEMU's monitor a low-latency packet socket: see [`qmp_socket`];
+//! - it lets QEMU save its devices while the engine captures guest RAM: see [`state_pipe`];
 //! - it presents the guest's network sockets as TAP devices: see [`tap`];
 //! - it adapts KVM requests to frequent pauses: see [`kvm`];
 //! - it corrects the guest's clocks: see `kemari_guest_clock`, [`trap`] and [`clock`];
@@ -16,15 +17,18 @@ mod clock;
 mod confine;
 mod dirty_log;
 mod fallocate;
+mod file_identity;
 mod ioctl;
 mod kvm;
 mod main_thread;
 mod mmap;
 mod qmp_socket;
+mod state_pipe;
 mod tap;
 mod trap;
 mod userfault;
 mod video;
+mod writev;
 
 use std::ffi::{CStr, c_char, c_int};
 
@@ -33,6 +37,7 @@ const QMP_VARIABLE: &CStr = c"KEMARI_PRELOAD_ORDERS";
 const CLOCK_VARIABLE: &CStr = c"KEMARI_PRELOAD_CLOCK";
 const CONFINE_VARIABLE: &CStr = c"KEMARI_PRELOAD_CONFINE";
 const DIRTY_LOG_VARIABLE: &CStr = c"KEMARI_PRELOAD_DIRTY_LOG";
+const STATE_VARIABLE: &CStr = c"KEMARI_PRELOAD_STATE";
 const TAPS_VARIABLE: &CStr = c"KEMARI_PRELOAD_TAPS";
 const VIDEO_VARIABLE: &CStr = c"KEMARI_PRELOAD_VIDEO";
 
@@ -58,6 +63,9 @@ extern "C" fn init() {
     // SAFETY: a constructor runs before any other thread exists, so the environment cannot change meanwhile.
     unsafe { libc::unsetenv(c"LD_PRELOAD".as_ptr()) };
     take_text(VIDEO_VARIABLE, video::expect);
+    if let Some(reader) = take(STATE_VARIABLE) {
+        state_pipe::init(reader);
+    }
     let dirty_log = take_text(DIRTY_LOG_VARIABLE, dirty_log::parse).flatten();
     // This starts a thread, so it must follow all changes to the environment.
     if let Some(confine) = confine {

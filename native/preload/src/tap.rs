@@ -186,40 +186,21 @@ pub unsafe extern "C" fn read(descriptor: c_int, into: *mut c_void, bytes: usize
     }
 }
 
-/// Interposes writev(2).
+/// Sends a packet, and returns the result of writev(2). `None` if the plain call applies.
 ///
 /// # Safety
-/// The requirements of the libc function apply.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn writev(
-    descriptor: c_int,
-    parts: *const libc::iovec,
-    count: c_int,
-) -> isize {
-    let plain = || {
-        // SAFETY: the caller guarantees valid arguments.
-        to_isize(unsafe { libc::syscall(libc::SYS_writev, descriptor, parts, count) })
-    };
-    let Some(excess) = excess(descriptor) else {
-        return plain();
-    };
-    let length = usize::try_from(count).unwrap_or(0);
-    if length >= PARTS_MAX || parts.is_null() {
-        return plain();
-    }
-    // SAFETY: the caller guarantees valid arguments.
-    let parts = unsafe { std::slice::from_raw_parts(parts, length) };
+/// `parts` must describe readable buffers.
+pub(crate) unsafe fn write(descriptor: c_int, parts: &[libc::iovec]) -> Option<isize> {
+    let excess = excess(descriptor).filter(|_| parts.len() < PARTS_MAX)?;
     let mut shorter = [part(std::ptr::null_mut(), 0); PARTS_MAX];
-    let Some(length) = without(parts, HEADER_BYTES, excess, &mut shorter) else {
-        return plain();
-    };
+    let length = without(parts, HEADER_BYTES, excess, &mut shorter)?;
     // SAFETY: `shorter` has `length` iovecs, each within one of the caller's buffers.
     let sent = unsafe { libc::syscall(libc::SYS_writev, descriptor, shorter.as_ptr(), length) };
-    match to_isize(sent) {
+    Some(match to_isize(sent) {
         // A datagram is never sent partially.
         sent if sent >= 0 => sent + excess.cast_signed(),
         failed => failed,
-    }
+    })
 }
 
 /// Copies `parts` to `into`, omitting `bytes` bytes at offset `at`. Returns the iovec count, or `None` if `parts` is too
@@ -257,6 +238,6 @@ fn part(base: *mut c_void, bytes: usize) -> libc::iovec {
     }
 }
 
-fn to_isize(result: libc::c_long) -> isize {
+pub(crate) fn to_isize(result: libc::c_long) -> isize {
     isize::try_from(result).unwrap_or(-1)
 }

@@ -7,6 +7,7 @@ mod built;
 #[path = "../common/skip.rs"]
 mod skip;
 mod with_kvm;
+mod with_state_pipe;
 mod with_tap;
 
 use std::arch::asm;
@@ -49,6 +50,10 @@ fn main() {
             "the inherited socket replaces the first UDP socket",
             first_udp_socket,
         ),
+        (
+            "a large device state blocks only at its close",
+            with_state_pipe::test,
+        ),
         ("a socket emulates a TAP device with offloads", tap_device),
         (
             "a process that has lost its parent-death signal still ends with the engine",
@@ -70,6 +75,7 @@ fn child(scenario: &str) {
         "clock" => as_qemu(),
         "kvm" => with_kvm::run(),
         "orders" => open_udp_sockets(),
+        "state-pipe" => with_state_pipe::run(),
         "tap" => with_tap::run(),
         "death-signal" => {
             let signal = rustix::process::parent_process_death_signal().expect("prctl");

@@ -70,6 +70,7 @@ pub(super) fn launch(
             ("KEMARI_PRELOAD_SOCKET", qemu_preload.as_raw_fd()),
             ("KEMARI_PRELOAD_ORDERS", fds.run_control),
             ("KEMARI_PRELOAD_CLOCK", clock.as_fd().as_raw_fd()),
+            ("KEMARI_PRELOAD_STATE", state.as_fd().as_raw_fd()),
         ] {
             qemu.env(variable, number.to_string());
         }

@@ -10,7 +10,8 @@
 //! thus replace stop, save and cont. QEMU closes the pipe before it resumes the guest, so an open write end proves that the
 //! guest is still paused.
 //!
-//! The dirty-page scan does not overlap the save, because each scan call would interrupt QEMU's CPU.
+//! A state can exceed QEMU's write buffer. The preload library then delays the blocking write until the close, so that QEMU
+//! saves its remaining devices during the scan and the copy.
 
 use std::cell::{Cell, RefCell};
 use std::ffi::CString;
@@ -86,7 +87,7 @@ impl StateGate {
     }
 
     /// Whether QEMU has begun to write, which means that the guest is paused. QEMU has then serialised up to one write
-    /// buffer (32 KiB). It saves the rest after the gate opens and before the guest resumes. The checkpoint stays
+    /// buffer (32 KiB). It saves the rest while the engine captures guest RAM. The checkpoint stays
     /// consistent, because no supported device writes to guest RAM while it is saved.
     pub fn is_reached(&self, flags: PollFlags) -> bool {
         let is_reached = flags.contains(PollFlags::IN);

@@ -1,7 +1,7 @@
 //! Coordinates the TPM relay with the checkpoints of the data thread.
 //!
 //! QEMU drains its disks when it stops the guest, but it waits for a TPM command only when it saves the TPM. That may happen
-//! after the RAM capture, because QEMU saves PCI bridges first. The write of such a command joins the next epoch. This is safe,
+//! during the RAM capture, because QEMU saves PCI bridges first. The write of such a command joins the next epoch. This is safe,
 //! because the guest sees the response only in that epoch, and a load writes the state that the file lacks.
 
 use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
