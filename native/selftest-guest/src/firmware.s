@@ -27,6 +27,7 @@ KEMARI_SELFTEST_FIRMWARE:
 .set .LRX_AVAILABLE, 0x608
 .set .LTX_AVAILABLE, 0x60c
 .set .LLOW_PAGES, 0x610             # the RAM below 4 GiB
+.set .LPAGE_DIRECTORIES, 0x620      # the top level of PAE paging, with 32 bytes
 .set .LDISK_HEADER, 0x700
 .set .LDISK_STATUS, 0x710
 .set .LWRITE_BUFFER, 0x800
@@ -44,7 +45,6 @@ KEMARI_SELFTEST_FIRMWARE:
 .set .LDISK_RING, 0x8000
 .set .LRX_RING, 0x10000
 .set .LTX_RING, 0x18000
-.set .LPAGE_DIRECTORIES, 0x20000    # the three levels of PAE paging
 .set .LPAGE_DIRECTORY, 0x21000
 .set .LPAGE_TABLE, 0x22000
 .set .LWINDOW, 0x200000             # the virtual address of that table's first page
@@ -571,8 +571,6 @@ KEMARI_SELFTEST_FIRMWARE:
     shl $4, %eax
     add $0x1000, %eax
     mov %eax, .LLOW_PAGES
-    mov $.LPAGE_DIRECTORIES, %ebx
-    movl $(.LPAGE_DIRECTORY+1), %fs:(%ebx)
     mov $.LPAGE_DIRECTORY, %ebx
     movl $0xe3, %fs:(%ebx)          # present, writable, accessed, dirty and large
     movl $(.LPAGE_TABLE+0x23), %fs:8(%ebx)
@@ -583,6 +581,7 @@ KEMARI_SELFTEST_FIRMWARE:
     mov .LMESSAGE+6, %cx
     test %cx, %cx
     jz 3f
+    movl $(.LPAGE_DIRECTORY+1), .LPAGE_DIRECTORIES  # an emulated host sets an accessed bit here, which KVM rejects
     mov $.LPAGE_DIRECTORIES, %eax
     mov %eax, %cr3
     mov $0x20, %eax                 # PAE
