@@ -3,8 +3,8 @@
 //! The calling thread is a member of their pool. It takes back the work of a helper that has not started, so it never
 //! waits for a wake-up on a busy host.
 //!
-//! The helpers share a large scan, the protection of many runs of pages, and their copy unless it completes a pre-copy. The
-//! trackers `kvm-log` and `compare` use no helpers.
+//! The helpers share a large scan, the protection of many runs of pages, and their copy unless it completes a pre-copy. Only
+//! a tracker that uses QEMU's page tables has helpers.
 
 use std::cell::{Cell, OnceCell};
 use std::sync::{Mutex, PoisonError};

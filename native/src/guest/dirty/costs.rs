@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::hotness::{CHUNK_PAGES, REGION_PAGES};
+use super::hotness::{Prices, REGION_CHUNKS};
 
 /// An estimate rises by at most 1/N per sample.
 const RISE_DIVISOR: u32 = 8;
@@ -31,15 +31,6 @@ impl Estimate {
     pub(super) fn get(self) -> Duration {
         self.0
     }
-}
-
-/// What a cold region loses, and what ends that loss.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Prices {
-    /// The cost of one write fault.
-    pub(super) fault_ns: u64,
-    /// The cost of changing one region between hot and cold.
-    pub(super) transition_ns: u64,
 }
 
 /// The measured times of one tracker.
@@ -106,11 +97,11 @@ impl Costs {
         }
         Prices {
             fault_ns: nanoseconds(self.wait().mul_f64(self.speed_up)),
-            transition_ns: nanoseconds(self.transition.get()) * (REGION_PAGES / CHUNK_PAGES) as u64,
+            transition_ns: nanoseconds(self.transition.get()) * REGION_CHUNKS as u64,
         }
     }
 
-    /// From now on, about four faults heat a region, and 256 collections outside a pause cool it.
+    /// From now on, about four faults heat a region, and about 300 collections outside a pause cool it.
     #[cfg(test)]
     pub(super) fn fix(&mut self) {
         self.scan = Duration::from_nanos(1);

@@ -9,7 +9,8 @@
 //!           ◄── each collection takes the cost of a scan
 //!               each written page adds the cost of a fault ──►
 //! ```
-//! A region thus changes once its present state has wasted the time of a transition. It cools after a burst of any length.
+//! A region thus changes once its present state has wasted the time of a transition. The balance stays near that limit,
+//! so a region cools as soon after a long burst as after a short one.
 //!
 //! - A region changes one chunk at a time, because all write faults wait for a transition.
 //! - Each hot range is a mapping of its own, so `vm.max_map_count` limits their number.
@@ -18,16 +19,25 @@
 
 use std::ops::Range;
 
-use super::costs::Prices;
 use crate::support::page_set::PageSet;
 
 /// The pages of one transition.
 pub const CHUNK_PAGES: usize = 64;
 /// The pages that share a balance. They fill one page table. The scan of fewer would take little less time.
 pub const REGION_PAGES: usize = 512;
-const REGION_CHUNKS: usize = REGION_PAGES / CHUNK_PAGES;
+/// The transitions that change one region.
+pub const REGION_CHUNKS: usize = REGION_PAGES / CHUNK_PAGES;
 /// Maximum hot regions to examine per search for a chunk to cool.
 const SEARCH_REGIONS: usize = 1024;
+
+/// What a cold region loses, and what ends that loss.
+#[derive(Debug, Clone, Copy)]
+pub struct Prices {
+    /// The cost of one write fault.
+    pub fault_ns: u64,
+    /// The cost of changing one region between hot and cold.
+    pub transition_ns: u64,
+}
 
 /// The classification of every chunk of guest RAM. All chunks start cold.
 #[derive(Debug)]
@@ -116,8 +126,8 @@ impl Hotness {
         let region = page / REGION_PAGES;
         let full_ns = self.charged_ns + prices.transition_ns;
         let paid_ns = &mut self.paid_ns[region];
-        *paid_ns = full_ns.min(self.charged_ns.max(*paid_ns) + prices.fault_ns);
-        if *paid_ns == full_ns && !self.is_hot(page / CHUNK_PAGES) {
+        *paid_ns = (*paid_ns).clamp(self.charged_ns, full_ns) + prices.fault_ns;
+        if *paid_ns >= full_ns && !self.is_hot(page / CHUNK_PAGES) {
             let first = region * REGION_CHUNKS;
             (self.queued).insert(first..self.chunks().min(first + REGION_CHUNKS));
         }

@@ -283,8 +283,9 @@ impl TrackedRam {
         self.on(&self.cold, pages, Userfault::unprotect)
             .map_err(TrackerError::call("UFFDIO_WRITEPROTECT"))?;
         self.costs.record_fault(began.elapsed());
-        // In hot RAM, a sequential writer would fault on every page.
-        if window.is_none() && self.scanner.is_some() {
+        // Hot RAM saves no fault of a sequential writer. A member of the working set faults only once, after a transition.
+        let is_member = (self.working_set.as_ref()).is_some_and(|it| it.contains(page));
+        if window.is_none() && !is_member && self.scanner.is_some() {
             self.hotness.credit(page, self.costs.prices());
         }
         Ok(true)

@@ -97,6 +97,11 @@ impl WorkingSet {
         self.members.count()
     }
 
+    /// Whether `page` is a member.
+    pub(super) fn contains(&self, page: usize) -> bool {
+        self.members.contains(page)
+    }
+
     /// Counts a checkpoint. Scans within an epoch do not age the members.
     pub(super) fn tick(&mut self) {
         self.checkpoints += 1;

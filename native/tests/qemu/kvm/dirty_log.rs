@@ -17,7 +17,7 @@ use super::in_kvm_lab;
 use super::oracle::Oracle;
 use super::writer::{Area, start_guest};
 use crate::common::seccomp::disable_ioctl;
-use crate::common::{Lab, eventually};
+use crate::common::{Lab, eventually, kvm};
 
 const KVM_CHECK_EXTENSION: u32 = 0xae03;
 const KVM_GET_DIRTY_LOG: u32 = 0x4010_ae42;
@@ -86,12 +86,20 @@ fn no_kind_of_write_is_missed() {
 /// After a failover, KVM has mapped no page. A guest that reads a large cache must not send all of it.
 #[test]
 fn first_read_of_a_page_is_not_a_write() {
-    in_kvm_lab(|lab| {
+    let reported_reads = |lab: &Lab| {
         let mut oracle = Oracle::new(start_guest(lab));
         assert_eq!(run_all_writers(&mut oracle), BTreeSet::new());
         let reported = oracle.reported.runs().flatten().filter_map(Area::of);
-        assert_eq!(reported.filter(|area| *area == Area::Read).count(), 0);
-    });
+        reported.filter(|area| *area == Area::Read).count()
+    };
+    in_kvm_lab(|lab| assert_eq!(reported_reads(lab), 0));
+    // A KVM without hardware virtualization emulates this guest, and maps none of its pages.
+    if kvm::is_required() {
+        in_kvm_lab(|lab| {
+            disable_ioctl(UFFDIO_WRITEPROTECT, libc::EINVAL);
+            assert_ne!(reported_reads(lab), 0, "the control, with minor faults");
+        });
+    }
 }
 
 #[test]

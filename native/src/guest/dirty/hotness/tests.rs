@@ -171,7 +171,7 @@ fn region_changes_once_it_has_wasted_a_transition() {
         hotness.next_hot(0, usize::MAX),
         Some(REGION_PAGES..2 * REGION_PAGES)
     );
-    hotness.charge(PRICES.transition_ns - 1);
+    hotness.charge(PRICES.transition_ns + PRICES.fault_ns - 1);
     assert_eq!(apply(&mut hotness), 0);
     hotness.charge(1);
     assert_eq!(
@@ -219,7 +219,7 @@ proptest! {
         let runs = std::iter::successors(hotness.next_hot(0, usize::MAX), |run| hotness.next_hot(run.end, usize::MAX));
         let is_busy = |page: &usize| busy.iter().any(|it| it / REGION_PAGES == page / REGION_PAGES);
         prop_assert!(runs.flatten().eq((0..9000).filter(is_busy)));
-        hotness.charge(PRICES.transition_ns);
+        hotness.charge(PRICES.transition_ns + PRICES.fault_ns);
         apply(&mut hotness);
         prop_assert_eq!((hotness.hot_pages(), hotness.mappings), (0, 1));
     }

@@ -15,7 +15,12 @@
 //! No source sees a write to a pinned page after its rearming. QEMU must therefore use neither `O_DIRECT` nor vhost.
 //!
 //! KVM logs a page as dirty when it maps the page writable, which it does for a read if the host's page table entry allows
-//! writes. With write protection, a read creates a read-only entry. With minor faults, the first read counts as a write.
+//! writes. With write protection, a read creates a read-only entry, but the entry of a written page stays writable. With minor
+//! faults, the first read counts as a write.
+//!
+//! KVM's dirty ring would save the time for the bitmap, which grows with RAM. The bitmap is safer: KVM only warns if a ring
+//! overflows (`kvm_dirty_ring_push`), and the overwritten pages then stay writable without being logged.
+//! A ring also protects every page again, so it allows no working set, and it disables the log that QEMU uses for its display.
 
 mod devices;
 mod library;

@@ -74,7 +74,7 @@ fn no_transition_occurs_during_a_pause() {
         assert!(hot > 0, "{name}");
         rig.tracker.begin_pause();
         // Run enough collections to make the chunk idle.
-        for _ in 0..300 {
+        for _ in 0..400 {
             assert_eq!(rig.collect(), Vec::<usize>::new(), "{name}");
         }
         assert_eq!(rig.ram_lock().cool(), Cooled::NotNow, "{name}");

@@ -26,6 +26,13 @@ fn steady_load_needs_no_write_protect_calls() {
     each_comparing(PAGES, |mut rig| {
         let busy: Vec<usize> = (0..PAGES).step_by(29).collect();
         rig.mark_hot(&busy);
+        // The members need no scan, so their regions turn cold. That protects each member once more.
+        let started = Instant::now();
+        while rig.counts().hot_pages > 0 {
+            assert!(started.elapsed() < Duration::from_secs(90), "{}", rig.name);
+            rig.mark_hot(&busy);
+        }
+        rig.mark_hot(&busy);
         let before = rig.counts().protect_calls;
         for round in 0..200 {
             // Each page changes in every fourth epoch, and each epoch has a scan before its checkpoint.

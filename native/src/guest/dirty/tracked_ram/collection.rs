@@ -6,9 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use super::{HookPoint, TrackedRam};
-use crate::guest::dirty::costs::Prices;
-use crate::guest::dirty::hotness::CHUNK_PAGES;
-use crate::guest::dirty::hotness::Hotness;
+use crate::guest::dirty::hotness::{CHUNK_PAGES, Hotness, Prices};
 use crate::guest::dirty::sweeps::SEQUENTIAL_PAGES;
 use crate::guest::dirty::working_set::UNPROTECTED_MAX_PAGES;
 use crate::guest::dirty::{Purpose, TrackerError};

@@ -7,11 +7,12 @@
 //! ```
 //! `xen-save-devices-state` stops the guest, writes its state and resumes it. The shut pipe is smaller than the state, so
 //! the write blocks until the engine opens the gate by enlarging the pipe. One command and one wakeup of QEMU's main thread
-//! thus replace stop, save and cont. QEMU closes the pipe before it resumes the guest, so an open write end proves that the
-//! guest is still paused.
+//! thus replace stop, save and cont. QEMU closes the pipe before it resumes the guest after a complete save. An open write end
+//! and a later end of file therefore prove that the guest was still paused.
 //!
 //! A state can exceed QEMU's write buffer. The preload library then delays the blocking write until the close, so that QEMU
-//! saves its remaining devices during the scan and the copy.
+//! saves its remaining devices during the scan and the copy. If one of them fails, QEMU resumes the guest without closing the
+//! pipe. The engine then never reads the end of that state, and commits nothing.
 
 use std::cell::{Cell, RefCell};
 use std::ffi::CString;
