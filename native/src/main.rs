@@ -124,6 +124,9 @@ enum Tool {
         first: PathBuf,
         /// The specification of the second engine.
         second: PathBuf,
+        /// Use the tracker that a guest with this much RAM would get.
+        #[arg(long, value_name = "MIB")]
+        vm_mib: usize,
         /// Cause a fault that the test must detect.
         #[arg(long, value_name = "FAULT")]
         inject: Option<selftest::Fault>,
@@ -187,8 +190,9 @@ fn run_tool(tool: Tool) -> ExitCode {
         Tool::Selftest {
             first,
             second,
+            vm_mib,
             inject,
-        } => selftest::run([&first, &second], inject)
+        } => selftest::run([&first, &second], vm_mib.saturating_mul(1 << 20), inject)
             .map(|()| ExitCode::SUCCESS)
             .map_err(|error| report::chain(&error)),
         Tool::MeasurePause { first, second } => selftest::scatter::run([&first, &second])

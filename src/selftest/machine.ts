@@ -9,10 +9,10 @@ import { hostProbes } from '../host/probes.js';
 import { chipsetOf } from '../resolve/machine.js';
 import { resolveForImport } from '../resolve/resolve-domain.js';
 
-/** The reader requires a boot source and an interface. The test uses neither. */
+/** The reader requires a boot source and an interface. The test uses neither. The memory size only selects the tracker. */
 const DEFAULT_DOMAIN = `<domain type='kvm'>
   <name>selftest</name>
-  <memory unit='MiB'>32</memory>
+  <memory unit='GiB'>4</memory>
   <vcpu>3</vcpu>
   <os><type arch='x86_64' machine='q35'>hvm</type><kernel>/unused</kernel></os>
   <features><acpi/></features>

@@ -68,7 +68,8 @@ async function prepare(
 /** Runs all checks. @throws AgentError if the test cannot run or is cancelled */
 export async function runSelftest(job: Job, env: Environment, signal: AbortSignal): Promise<Results> {
   const inject = job.fault === undefined ? [] : ['--inject', job.fault];
-  return parseResults(await runEngine(job, { words: ['selftest', ...inject], size: SMALLEST }, env, signal));
+  const words = ['selftest', '--vm-mib', String(job.domain.memory_mib), ...inject];
+  return parseResults(await runEngine(job, { words, size: SMALLEST }, env, signal));
 }
 
 /**

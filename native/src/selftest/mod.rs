@@ -39,19 +39,24 @@ use self::test_guest::TestGuest;
 use crate::guest::dirty::choice;
 use crate::guest::{Platform, accel};
 use crate::run::first_status;
-use crate::spec::{DiskSource, Properties, Spec};
+use crate::spec::{DiskSource, Properties, Spec, TrackerPreference};
 use crate::support::alive::Alive;
 use crate::sys::namespace;
 
 /// The fewest checkpoints that a slow host loads.
 const CHECKPOINTS_MIN: usize = 4;
 
-/// Runs all checks and prints the [`Results`]. `specs` are the specification files of the two engines.
+/// Runs all checks and prints the [`Results`]. `specs` are the specification files of the two engines. The test guest is
+/// small, but gets the tracker of a guest with `vm_bytes` of RAM.
 ///
 /// # Errors
 /// Fails only if the test cannot be set up. A failed check is part of the results.
-pub fn run(specs: [&Path; 2], fault: Option<Fault>) -> io::Result<()> {
+pub fn run(specs: [&Path; 2], vm_bytes: usize, fault: Option<Fault>) -> io::Result<()> {
     let mut spec = set_up(specs[0])?;
+    if gets_kvm_log(&spec, vm_bytes) {
+        spec.machine.tracker = TrackerPreference::KvmLog;
+        specs.into_iter().try_for_each(request_kvm_log)?;
+    }
     if fault == Some(Fault::NoPreload) {
         // The loader skips a file that is not a library.
         spec.preload.clone_from(&spec.machine.firmware);
@@ -62,6 +67,20 @@ pub fn run(specs: [&Path; 2], fault: Option<Fault>) -> io::Result<()> {
         .and_then(|()| pair::run(specs, fault, &mut results));
     results.note(outcome);
     writeln!(io::stdout(), "{}", serde_json::to_string(&results)?)
+}
+
+/// [`select_platform`] reports the errors of these choices.
+fn gets_kvm_log(spec: &Spec, vm_bytes: usize) -> bool {
+    let tracker = (accel::choose(spec.machine.accel).ok())
+        .and_then(|it| choice::choose(spec.machine.tracker, it.accel, vm_bytes).ok());
+    tracker.is_some_and(|it| it.kind == choice::Kind::KvmLog)
+}
+
+/// Changes the specification file of an engine.
+fn request_kvm_log(path: &Path) -> io::Result<()> {
+    let mut spec: serde_json::Value = serde_json::from_slice(&std::fs::read(path)?)?;
+    spec["machine"]["tracker"] = "kvm-log".into();
+    std::fs::write(path, spec.to_string())
 }
 
 /// Enters a private network, and creates the files of the guest. Returns the specification at `path`.

@@ -11,8 +11,8 @@ const FEATURES = ['ept', 'eptad', 'pml', 'preemption_timer', 'unrestricted_guest
 const TIMEOUT_MS = 3_700_000;
 
 test.concurrent.for([
-  { tracker: 'pagemap-scan', options: '' },
-  { tracker: 'kvm-log', options: '--tracker kvm-log' },
+  { tracker: 'pagemap-scan', options: '--tracker pagemap-scan' },
+  { tracker: 'kvm-log', options: '' },
 ])('every check passes with $tracker', { timeout: TIMEOUT_MS }, async ({ tracker, options }) => {
   const line = `grep . /sys/module/kvm_intel/parameters/{${FEATURES.join()}} >&2; dist/kemari selftest --json ${options}`;
   const words = ['test/host-vm/intel/run.sh', 'bash', '-c', line];

@@ -56,14 +56,14 @@ describe('under nested KVM', { timeout: (HOST_VM_TIMEOUT_S + 60) * 1000 }, () =>
     { kernel: 'debian-12', linux: '6.1', tracker: 'userfaultfd' },
     { kernel: 'debian-13', linux: '6.12', tracker: 'pagemap-scan' },
   ])('every check passes with Linux $linux', async ({ kernel, linux, tracker }) => {
-    const report = await inHostVm(`${INSTALL}; ${SELFTEST}`, '--kernel', kernel);
+    const report = await inHostVm(`${INSTALL}; ${SELFTEST} --tracker ${tracker}`, '--kernel', kernel);
     expectPass(report);
     expect(report).toMatchObject({ accel: 'kvm', tracker });
     expect(report.kernel.split('.', 2).join('.')).toBe(linux);
   });
 
-  test.for(['debian-12', 'debian-13'])('every check passes with kvm-log on %s', async (kernel) => {
-    const report = await inHostVm(`${INSTALL}; ${SELFTEST} --tracker kvm-log`, '--kernel', kernel);
+  test.for(['debian-12', 'debian-13'])('every check passes with the default, kvm-log, on %s', async (kernel) => {
+    const report = await inHostVm(`${INSTALL}; ${SELFTEST}`, '--kernel', kernel);
     expectPass(report);
     expect(report).toMatchObject({ accel: 'kvm', tracker: 'kvm-log' });
   });
