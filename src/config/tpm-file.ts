@@ -76,8 +76,11 @@ export async function recordExport(tpm: Tpm, image: Buffer, libvirt: Buffer): Pr
   await recordConversion(tpm, image, libvirt, is_unused);
 }
 
-/** `unexported`: libvirt's directory lacks the state in Kemari's file. `superseded`: libvirt has written a later one. */
-export type ExportState = 'none' | 'exported' | 'unexported' | 'superseded';
+/**
+ * `unexported`: libvirt's directory lacks the state in Kemari's file. `superseded`: libvirt has written a later one.
+ * `diverged`: both states have changed, so the operator must choose.
+ */
+export type ExportState = 'none' | 'exported' | 'unexported' | 'superseded' | 'diverged';
 
 export async function exportStateOf(tpm: Tpm): Promise<ExportState> {
   const image = await readImage('tpm', tpm.path);
@@ -86,7 +89,7 @@ export async function exportStateOf(tpm: Tpm): Promise<ExportState> {
   if (!libvirt) return 'unexported';
   if (!image) return 'superseded';
   const { has_file_changed, has_libvirt_changed } = await changesSinceConversion(tpm, image, libvirt);
-  if (has_file_changed) return 'unexported';
+  if (has_file_changed) return has_libvirt_changed ? 'diverged' : 'unexported';
   return has_libvirt_changed ? 'superseded' : 'exported';
 }
 

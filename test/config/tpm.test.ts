@@ -100,6 +100,8 @@ test('an export counts until one of the two states changes', async () => {
   expect(await exportStateOf(store)).toBe('superseded');
   await expect(prepare()).rejects.toThrow("libvirt's TPM state has changed");
   await writeFile(store.path, 'used again');
+  expect(await exportStateOf(store)).toBe('diverged');
+  await rm(store.libvirt_directory, { recursive: true });
   expect(await exportStateOf(store)).toBe('unexported');
 });
 

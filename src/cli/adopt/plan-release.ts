@@ -160,6 +160,10 @@ function whyNotNewest(
     ? `run pcs resource clear ${configured.clone ?? resource} and pcs resource enable ${configured.clone ?? resource}`
     : `create the resource ${resource} again`;
   const remedy = `${restart}, wait until the VM is protected, and repeat this command`;
+  if (tpm === 'diverged')
+    return [
+      `libvirt and Kemari have both changed the TPM state of ${resource}: follow "Choose between two states" in docs/tpm.md`,
+    ];
   if (!configured && (tpm === 'unexported' || (tpm === 'superseded' && !is_defined)))
     return [`libvirt lacks the newest TPM state of ${resource}: ${remedy}`];
   const all = [own, ...others];

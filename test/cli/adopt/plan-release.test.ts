@@ -134,6 +134,7 @@ test.each<[string, Partial<ReleaseEvidence>]>([
   ['libvirt already has the domain vm1 on n1', own({ libvirt: domain({ state: 'shut off' }) })],
   ['lacks the newest TPM state', { configured: undefined, tpm: 'unexported' }],
   ['lacks the newest TPM state', { ...own({ libvirt: domain() }), configured: undefined, tpm: 'unexported' }],
+  ['have both changed the TPM state', { tpm: 'diverged' }],
   ['cannot move to n1', { configured: { ...ON_N2, protected: false } }],
   ['does not manage', { configured: { ...ON_N2, managed: false } }],
   [
