@@ -8,7 +8,7 @@ import type { PreparedMachine } from './heavy/guests.js';
 import type { Guest } from './heavy/programs.js';
 import type { Results } from './report/results.js';
 import { orderOf } from './rounds.js';
-import { ratios } from './statistics.js';
+import { ratioInterval, ratios } from './statistics.js';
 import { bootWithDisks } from './testbed/disks.js';
 import type { Machine } from './testbed/machine.js';
 import type { Pair } from './testbed/pair.js';
@@ -62,7 +62,10 @@ export function recordRatios(results: Results, unit: string, rates: ReadonlyMap<
   return [...rates].map(([title, sides]) => {
     for (const side of SIDES) results.record(`${title}: ${LABELS[side]}`, unit, sides[side]);
     const ratio = ratios(sides.current, sides.release);
-    results.rows.push({ what: title, unit: `× ${LABELS.release}`, guarded: ratio });
+    const relative = { unit: `× ${LABELS.release}` };
+    results.rows.push({ what: title, ...relative, guarded: ratio });
+    const interval = ratioInterval(sides.current, sides.release);
+    if (interval) results.rows.push({ what: `${title}: mean and its noise`, ...relative, guarded: interval });
     return ratio.median;
   });
 }

@@ -1,6 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
 import { alternate, orderOf, type Subject } from './rounds.js';
-import { ratios, formatNumber, summarize } from './statistics.js';
+import { ratioInterval, ratios, formatNumber, summarize } from './statistics.js';
 
 describe('a summary of rounds', () => {
   test('has the median and range regardless of input order', () => {
@@ -93,4 +93,16 @@ describe('alternating rounds', () => {
     await expect(alternate(1, [one], measure)).rejects.toThrow('silent');
     expect(measure).toHaveBeenCalledTimes(5);
   });
+});
+
+test('the interval of a mean ratio narrows with more rounds, and needs ten', () => {
+  const of = (rounds: number) =>
+    ratioInterval(
+      Array.from({ length: rounds }, (_, round) => (round % 2 === 0 ? 200 : 50)),
+      Array<number>(rounds).fill(100),
+    );
+  expect(of(9)).toBeUndefined();
+  expect(of(10)?.median).toBeCloseTo(1);
+  expect(of(10)?.most).toBeCloseTo(2 ** (2 / 3));
+  expect(of(82)?.least).toBeCloseTo(2 ** (-2 / 9));
 });

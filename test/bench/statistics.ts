@@ -1,5 +1,5 @@
 // Medians, ranges and ratios of benchmark rounds.
-import { max, median, min } from 'simple-statistics';
+import { max, mean, median, min, sampleStandardDeviation } from 'simple-statistics';
 
 export interface Summary {
   readonly median: number;
@@ -30,6 +30,18 @@ export function ratios(values: readonly number[], bases: readonly number[]): Sum
   if (values.length !== bases.length)
     throw new Error(`cannot compare ${values.length} rounds against ${bases.length}`);
   return summarize(values.map((value, round) => value / (bases[round] ?? NaN)));
+}
+
+/** With fewer rounds, two standard errors cover much less than 95%. */
+const INTERVAL_MIN_ROUNDS = 10;
+
+/** The geometric mean of the rounds' ratios, within two standard errors. Undefined if there are too few rounds. */
+export function ratioInterval(values: readonly number[], bases: readonly number[]): Summary | undefined {
+  const logs = values.map((value, round) => Math.log(value / (bases[round] ?? NaN)));
+  if (logs.length < INTERVAL_MIN_ROUNDS) return undefined;
+  const error = (2 * sampleStandardDeviation(logs)) / Math.sqrt(logs.length);
+  const at = (offset: number): number => Math.exp(mean(logs) + offset);
+  return { median: at(0), least: at(-error), most: at(error), rounds: logs.length };
 }
 
 /** Formats a value with about three significant digits. */
