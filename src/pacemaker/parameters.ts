@@ -326,9 +326,10 @@ management unchanged.`,
     short: 'Dirty page tracking method',
     long: `"pagemap-scan" queries the kernel for dirty pages and requires Linux 6.7 or later. "userfaultfd" requires
 Linux 6.1 or later. It is slower for guests that keep writing to new pages. "kvm-log" uses KVM's dirty log. It is
-for kernels that support neither of these, such as that of RHEL 9. "compare" compares all guest RAM with a copy and
-works with any kernel. It doubles memory use and adds about 0.1 seconds per GiB to each checkpoint. "auto" uses the
-first of these that the host supports.`,
+the fastest for large guests, and works on kernels that support neither of these, such as that of RHEL 9. "compare"
+compares all guest RAM with a copy and works with any kernel. It doubles memory use and adds about 0.1 seconds per GiB
+to each checkpoint. "auto" prefers "kvm-log" for a KVM guest with 2 GiB or more. Otherwise it uses the first of these
+that the host supports.`,
   }),
   allow_unfenced: parameter({
     group: 'failover',

@@ -119,7 +119,8 @@ async function testBinary(
   console.log(`KVM of ${suite.name}: ${host}`);
   // The variable makes each guest require KVM; see native/tests/qemu/common/kvm.rs.
   const here = ['env', 'KEMARI_TEST_KVM=1', 'cargo', ...CARGO_TEST, ...target, '--'];
-  const command = kernel === undefined ? here : cargoTestInHostVm(kernel, target, slowdown, suite.kvm.memory_mib);
+  const command =
+    kernel === undefined ? here : cargoTestInHostVm(kernel, target, slowdown, suite.kvm.memory_mib);
   const { ok, output } = await run([...command, ...args], 'native');
   return countCargo(output, ok);
 }
