@@ -119,7 +119,7 @@ test.each([1, 999999999999999])('the file time %i of a peer does not avoid the c
   expect(adviceOf(node(current), `0:-:none:secondary:boot-entries,${time},a`)).toEqual({
     reason:
       'n1 and n2 have different copies of the UEFI variables, and Kemari cannot tell which one the guest has used last',
-    next_step: 'on the node that ran the guest last, run: kemari force-boot vm1',
+    next_step: 'find the node that ran the guest last, then run there: kemari force-boot vm1',
   });
 });
 

@@ -117,13 +117,13 @@ function describeChoice(
   resource: string,
 ): string {
   if (isNew(durable) && hasNoHistory(state))
-    return `on the node that ran the guest last, run: kemari force-boot ${resource}`;
+    return `find the node that ran the guest last, then run there: kemari force-boot ${resource}`;
   const isPeerNewest =
     isNewer(state, durable, me) ||
     (state.generation === durable.generation && state.owner === peer && durable.owner === peer);
   const newest = isPeerNewest ? peer : me;
   const other = isPeerNewest ? me : peer;
-  return `to keep the state on ${other}, disable ${resource}, copy libvirt's TPM state directory from ${other} to ${newest}, and enable it; to keep that on ${newest}, run on ${newest}: kemari force-boot ${resource}`;
+  return `to keep the state on ${other}, disable ${resource}, copy libvirt's TPM state directory from ${other} to ${newest}, and enable it; if the state on ${newest} is the right one, run on ${newest}: kemari force-boot ${resource}`;
 }
 
 function waitForBetterCopy(evidence: StoreEvidence, resource: string): CopiesWait | undefined {

@@ -88,7 +88,7 @@ test('different UEFI variables boot only after force-boot has chosen them, whate
   const { state, next_step } = await awaitReason(guest, 'n1', 'different copies of the UEFI variables');
   expect(state).toBe('down');
   expect(await guest.promotions()).toBe(0);
-  const [, command = 'false'] = /run: (.*)$/.exec(next_step ?? '') ?? [];
+  const [, command = 'false'] = /run there: (.*)$/.exec(next_step ?? '') ?? [];
   expect(await shell(guest, 'n2', command)).toContain('n1 has another copy of the UEFI variables');
   expect(await guest.protected()).toBe('n2');
   expect(await guest.promotions()).toBe(1);
