@@ -23,7 +23,7 @@ jobs:
       - id: plan
         name: Select the steps
         run: |
-          suites='["kvm", "kvm-swap"]'
+          suites='["kvm", "kvm-large", "kvm-swap"]'
           [ "$GITHUB_EVENT_NAME" = push ] || suites=$(bash test/runner/ci.sh suites)
           steps=$(jq -c '["test", "selftest", "bench"] + map("suite " + .)' <<<"$suites")
           [ "$GITHUB_EVENT_NAME" = push ] || steps=$(jq -c '. + ["advisories"]' <<<"$steps")

@@ -83,7 +83,7 @@ const SOURCES = {
 const ALL = SUITES.map(({ name }) => name);
 const ENGINE_ONLY = [
   ...['engine', 'networks-host-vm', 'rdma', 'engine-disks', 'large-guests', 'models'],
-  ...['kvm', 'kvm-swap', 'linux-6.1'],
+  ...['kvm', 'kvm-large', 'kvm-swap', 'linux-6.1'],
 ];
 const WITH_AGENT = ALL.filter((name) => !ENGINE_ONLY.includes(name));
 
