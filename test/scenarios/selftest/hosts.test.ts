@@ -62,11 +62,14 @@ describe('under nested KVM', { timeout: (HOST_VM_TIMEOUT_S + 60) * 1000 }, () =>
     expect(report.kernel.split('.', 2).join('.')).toBe(linux);
   });
 
-  test.for(['debian-12', 'debian-13'])('every check passes with the default, kvm-log, on %s', async (kernel) => {
-    const report = await inHostVm(`${INSTALL}; ${SELFTEST}`, '--kernel', kernel);
-    expectPass(report);
-    expect(report).toMatchObject({ accel: 'kvm', tracker: 'kvm-log' });
-  });
+  test.for(['debian-12', 'debian-13'])(
+    'every check passes with the default, kvm-log, on %s',
+    async (kernel) => {
+      const report = await inHostVm(`${INSTALL}; ${SELFTEST}`, '--kernel', kernel);
+      expectPass(report);
+      expect(report).toMatchObject({ accel: 'kvm', tracker: 'kvm-log' });
+    },
+  );
 
   test('--pause measures a guest, whose writes need paging', async () => {
     const file = await domainFile('pc-q35-7.2', '', '', 'qemu64', 96);
