@@ -9,7 +9,7 @@ use crate::sys::pagemap::{Pagemap, Rearm, Region};
 /// Long enough for another thread to proceed if it is not blocked.
 const LONG: Duration = Duration::from_millis(300);
 
-fn wait_until(what: &str, condition: impl Fn() -> bool) {
+fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     let started = Instant::now();
     while !condition() {
         assert!(started.elapsed() < Duration::from_secs(90), "{what}");
@@ -83,7 +83,11 @@ fn no_transition_occurs_during_a_pause() {
         assert_eq!(hot_pages(&rig), hot, "{name}");
         rig.tracker.end_pause();
         assert_eq!(rig.collect(), (2000..2010).collect::<Vec<_>>(), "{name}");
-        wait_until("cooling after the pause", || hot_pages(&rig) == 0);
+        // The handler may now heat the region of these writes. Only further collections cool it again.
+        wait_until("cooling after the pause", || {
+            assert_eq!(rig.collect(), Vec::<usize>::new(), "{name}");
+            hot_pages(&rig) == 0
+        });
         assert_eq!(rig.missed(), Vec::<usize>::new(), "{name}");
     });
 }
