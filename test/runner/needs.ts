@@ -88,7 +88,7 @@ function heavyNeeds(args: readonly string[]): Needs {
 
 /** A comparison with the last release has four copies of its guest. */
 const LARGE_NEEDS: Partial<Record<LargePart, Needs>> = {
-  'large-postgres': { packages: ['debootstrap', 'e2fsprogs'], targets: ['guest-disk'], memory_mib: 11_500 },
+  'large-postgres': { packages: ['debootstrap', 'e2fsprogs'], targets: ['guest-disk'], memory_mib: 17_500 },
   'large-tracker': { packages: [], targets: ['measures'], memory_mib: SMALL_GUESTS_MIB },
   'large-release': { packages: [], targets: ['last-release'], memory_mib: 3000 },
   'heavy-release': {
@@ -106,8 +106,8 @@ const LARGE_NEEDS: Partial<Record<LargePart, Needs>> = {
 /** Prepares only the selected parts, because their images and the last release take minutes to build. */
 function largeNeeds(args: readonly string[]): Needs {
   const { parts } = selectLarge({ only: onlyOf(args), quick: args.includes('--quick') });
-  // Two copies of a guest of 8.75 GiB.
-  const pool: Needs = { packages: [], targets: [], memory_mib: 18_500 };
+  // Two copies of a guest of 8.75 GiB, and the guests that it is compared with.
+  const pool: Needs = { packages: [], targets: [], memory_mib: 21_000 };
   const all = parts.map((part) => LARGE_NEEDS[part] ?? pool);
   return withGuests(
     all.flatMap(({ packages }) => packages),

@@ -9,7 +9,7 @@ import { GUESTS } from './guests.js';
 import { recordFigures } from './outcome.js';
 import { COLUMNS, PARTS, select, type Part, type Selection } from './selection.js';
 import { TRACKERS, measureTracker } from './tracker.js';
-import { runInTurn, stepOf } from './turns.js';
+import { forEachColumn, stepOf } from './turns.js';
 
 export const HEAVY: readonly string[] = [...PARTS, ...COLUMNS];
 
@@ -17,16 +17,16 @@ async function measureGuest(context: Context, { strategies, withColo }: Selectio
   const parts = [...context.loads, ...(context.epochs ?? [])].map(({ part }) => part);
   if (parts.length === 0) return;
   const step = stepOf(context, parts);
-  await runInTurn(context, step, strategies, {
-    reference: async (like) => {
-      const loads = await step('calibrate and measure unprotected', () => runUnprotected(context, like));
-      if (loads && withColo) await runColo(context, like, loads);
-      return loads;
-    },
-    column: async (pair, column, loads) => {
-      const quiet_ms = await step('fill and protect', () => protect(context, pair, column));
-      if (quiet_ms !== undefined) await runProtected(context, { pair, column, quiet_ms }, loads);
-    },
+  let loads: Awaited<ReturnType<typeof runUnprotected>> | undefined;
+  await forEachColumn(context, step, strategies, async ({ pair, column, like }) => {
+    if (!loads) {
+      loads = await step('calibrate and measure unprotected', () => runUnprotected(context, like));
+      if (!loads) return false;
+      if (withColo) await runColo(context, like, loads);
+    }
+    const quiet_ms = await step('fill and protect', () => protect(context, pair, column));
+    if (quiet_ms !== undefined) await runProtected(context, { pair, column, quiet_ms }, loads);
+    return true;
   });
 }
 

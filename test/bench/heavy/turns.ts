@@ -19,13 +19,6 @@ export interface Stage extends PreparedMachine {
 /** Does work that all parts of a guest need. If it fails, they all fail, and the result is undefined. */
 export type Step = <T>(title: string, work: () => Promise<T>) => Promise<T | undefined>;
 
-export interface Turns<T> {
-  /** Measures what the columns are compared with. `like` is the process id of the engine's QEMU. */
-  readonly reference: (like: number) => Promise<T | undefined>;
-  /** Receives a guest that has booted, but is neither prepared nor protected. */
-  readonly column: (pair: Pair, column: Strategy, reference: T) => Promise<void>;
-}
-
 export function stepOf({ runner, machine }: Stage, parts: readonly string[]): Step {
   const benchmarks = parts.map((name) => ({ name }));
   return (title, work) => runner.setUp(`${machine.name} guest: ${title}`, benchmarks, work);
@@ -60,22 +53,30 @@ export async function withUnprotected<T>(
   }
 }
 
-export async function runInTurn<T>(
-  { testbed, machine, runner }: Stage,
+/** A guest that has booted, but is neither prepared nor protected. */
+export interface BootedColumn {
+  readonly pair: Pair;
+  readonly column: Strategy;
+  readonly machine: Machine;
+  /** The process id of the engine's QEMU. */
+  readonly like: number;
+}
+
+/** Boots the guest with each strategy in turn, until `measure` returns false. */
+export async function forEachColumn(
+  stage: Stage,
   step: Step,
   strategies: readonly Strategy[],
-  turns: Turns<T>,
+  measure: (booted: BootedColumn) => Promise<boolean>,
 ): Promise<void> {
-  let reference: T | undefined;
   for (const column of strategies) {
-    const pair = await step(`boot, ${column}`, () => bootWithDisks(testbed, withStrategy(machine, column)));
+    const machine = withStrategy(stage.machine, column);
+    const pair = await step(`boot, ${column}`, () => bootWithDisks(stage.testbed, machine));
     if (!pair) return;
     try {
       const { accel, qemu_pid } = await pair.primary.status();
-      runner.results.accel = accel;
-      reference ??= await turns.reference(qemu_pid ?? 0);
-      if (reference === undefined) return;
-      await turns.column(pair, column, reference);
+      stage.runner.results.accel = accel;
+      if (!(await measure({ pair, column, machine, like: qemu_pid ?? 0 }))) return;
     } finally {
       await step('stop', () => pair.end());
     }

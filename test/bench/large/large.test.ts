@@ -3,20 +3,25 @@ import { recordRatios } from '../releases.js';
 import { Results } from '../report/results.js';
 import { summarize } from '../statistics.js';
 import { cellsOf, collectionOf, recordCollectFigures, type Cell, type Collection } from './collections.js';
-import { dividedBy, recordFigures, type LargeOutcome } from './outcome.js';
+import { recordFigures, type LargeOutcome } from './outcome.js';
 import { POOL_PARTS, select } from './selection.js';
 import { collectionsTable, largeTable } from './table.js';
 
 const OUTCOMES: readonly LargeOutcome[] = [
-  { load: 'large-256mib', column: 'default-strategy', pause_ratio: 1.1, work_ratio: summarize([0.7]) },
-  { load: 'large-2gib', column: 'default-strategy', pause_ratio: 1.9 },
-  { load: 'large-skewed', column: 'default-strategy', pause_ratio: 5 },
-  { load: 'large-8gib', column: 'kvm-strategy', pause_ratio: 7, work_ratio: summarize([0.2]) },
+  {
+    load: 'large-256mib',
+    column: 'default-strategy',
+    pause_ratio: summarize([1.1]),
+    work_ratio: summarize([0.7]),
+  },
+  { load: 'large-2gib', column: 'default-strategy', pause_ratio: summarize([1.9]) },
+  { load: 'large-skewed', column: 'default-strategy', pause_ratio: summarize([5]) },
+  { load: 'large-8gib', column: 'kvm-strategy', pause_ratio: summarize([7]), work_ratio: summarize([0.2]) },
   {
     load: 'large-8gib',
     column: 'default-strategy',
-    pause_ratio: 1.4,
-    work_ratio: dividedBy(summarize([50, 60, 80]), 100),
+    pause_ratio: summarize([1.4]),
+    work_ratio: summarize([0.5, 0.6, 0.8]),
   },
 ];
 

@@ -16,16 +16,12 @@ export interface LargeOutcome extends Partial<Work>, Partial<PauseTimes> {
   /** The part, or the title of a guest without a load. */
   readonly load: string;
   readonly column: Column;
-  /** The rate, as a share of the unprotected guest's median. */
+  /** The rate, as a share of the unprotected guest's in the same round. */
   readonly work_ratio?: Summary;
-  /** The median pause, as a multiple of that of the quiet guest. */
-  readonly pause_ratio?: number;
+  /** The median pause, as a multiple of the quiet guest's in the same round. */
+  readonly pause_ratio?: Summary;
   /** The pause after the load has ended. */
   readonly cooled_pause_ms?: Summary;
-}
-
-export function dividedBy({ median, least, most, rounds }: Summary, base: number): Summary {
-  return { median: median / base, least: least / base, most: most / base, rounds };
 }
 
 /** Records the metrics of the default strategy. A metric stays missing if one of its selected loads has failed. */
@@ -33,7 +29,7 @@ export function recordFigures(results: Results, parts: readonly Part[]): void {
   const outcomeOf = (part: Part): LargeOutcome | undefined =>
     results.large.find(({ load, column }) => load === part && column === 'default-strategy');
   const pauses = EVEN_PARTS.filter((part) => parts.includes(part)).map(
-    (part) => outcomeOf(part)?.pause_ratio,
+    (part) => outcomeOf(part)?.pause_ratio?.median,
   );
   if (pauses.length > 0 && pauses.every((ratio) => ratio !== undefined))
     results.figure('large_pause_ratio', Math.max(...pauses));

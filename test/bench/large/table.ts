@@ -7,6 +7,7 @@ import type { LargeOutcome } from './outcome.js';
 
 const COLUMNS = [
   ['pause, ms', 'pause_ms'],
+  ['× quiet', 'pause_ratio'],
   ['scan, ms', 'scan_ms'],
   ['reply, ms', 'reply_ms'],
   ['operations/s', 'per_second'],
