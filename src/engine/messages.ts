@@ -178,6 +178,8 @@ export const engineStatus = v.object({
   disks_refuse: v.optional(v.boolean(), false),
   /** A failed read of a replicated disk waits for a failover. The guest receives the error after a few seconds. */
   disks_unreadable: v.optional(v.boolean(), false),
+  /** Disk I/O may be in flight. Unlike `disks_wait_ms`, this is current while the data thread waits for QEMU. Release 0.8.0 lacks it. */
+  disks_busy: v.optional(v.boolean()),
   /** Present while the shared disks lack the writes of a failover journal. `waiting`: for the fencing of the old primary. */
   journal: v.optional(
     v.object({

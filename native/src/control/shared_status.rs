@@ -133,7 +133,8 @@ impl SharedStatus {
         self.beat();
     }
 
-    /// The status with `data_thread_idle_ms`, `disks_wait_ms`, `disks_unreadable`, `ack_wait_ms`, `journal`, `ports` and `peer.silence_ms` as of now.
+    /// The status with `data_thread_idle_ms`, `disks_wait_ms`, `disks_unreadable`, `disks_busy`, `ack_wait_ms`, `journal`, `ports` and
+    /// `peer.silence_ms` as of now.
     pub fn snapshot(&self) -> Status {
         let mut status = self.lock().clone();
         status.data_thread_idle_ms = self.shared.alive.idle_ms();
@@ -149,6 +150,7 @@ impl SharedStatus {
         status.ack_wait_ms = in_flight_ms.max(self.shared.acked_after_ms.load(Ordering::Relaxed));
         status.disks_wait_ms = status.disks_wait_ms.max(waited_ms);
         status.disks_unreadable = self.shared.alive.is_unreadable();
+        status.disks_busy = Some(self.shared.alive.are_disks_busy());
         status.journal = self.journal().status();
         if let Some(report) = self.shared.network.get() {
             status.ports = report.ports();

@@ -14,7 +14,7 @@ mod writeback_thread;
 use std::io;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -35,7 +35,7 @@ use super::frontend::overlay::Overlay;
 use super::frontend::server::serve;
 use super::journal::{JournalError, JournalHandle, JournalSettings};
 use super::replication::sending::marked;
-use super::shared::{GuestIoError, Mode, Shared};
+use super::shared::{GuestIoError, Mode, Shared, State};
 use super::storage::{Storage, TakeOverError};
 use super::writeback::apply::{Stores, replay_for_promotion};
 use super::writeback::pace::Load;
@@ -43,7 +43,7 @@ use super::writeback::write_buffer::WriteBuffer;
 use super::writeback::writes::Writes;
 use crate::limits::{COPY_STUCK_AFTER, DISK_IO_TIMEOUT, DISK_RETRY_INTERVAL};
 use crate::release::{Acked, Solo};
-use crate::support::alive::Alive;
+use crate::support::alive::{Alive, DiskActivity};
 use crate::support::report;
 use crate::support::wake::Wake;
 
@@ -67,14 +67,16 @@ pub struct Disks {
 pub struct IoState(Arc<Shared>);
 
 impl IoState {
-    /// Makes a failed read of a replicated disk wait for a failover, and reports the wait through `alive`.
+    /// Makes a failed read of a replicated disk wait for a failover, and reports that wait and all other I/O through `alive`.
     pub fn report_to(&self, alive: &Alive) {
-        self.0.alive.get_or_init(|| alive.clone());
+        if self.0.alive.set(alive.clone()).is_ok() {
+            alive.watch_disks(Arc::<Shared>::downgrade(&self.0));
+        }
     }
 
     /// Whether backend I/O is in flight, or guest writes must wait for writeback.
     pub fn is_in_flight(&self) -> bool {
-        is_in_flight(&self.0)
+        is_in_flight(&self.0, self.0.lock())
     }
 
     /// Whether a backend is returning errors for I/O that the guest waits for.
@@ -94,8 +96,13 @@ fn hung_for(shared: &Shared) -> Option<Duration> {
     longest.filter(|stalled| *stalled >= DISK_RETRY_INTERVAL)
 }
 
-fn is_in_flight(shared: &Shared) -> bool {
-    let state = shared.lock();
+impl DiskActivity for Shared {
+    fn is_busy(&self) -> bool {
+        (self.try_lock()).is_none_or(|state| is_in_flight(self, state))
+    }
+}
+
+fn is_in_flight(shared: &Shared, state: MutexGuard<'_, State>) -> bool {
     let waits = state.is_behind() || state.through + state.throttled > 0 || state.is_failing();
     drop(state);
     waits
@@ -399,7 +406,7 @@ impl Storage for Disks {
     }
 
     fn are_busy(&self) -> bool {
-        is_in_flight(&self.shared)
+        is_in_flight(&self.shared, self.shared.lock())
     }
 
     fn are_failing(&self) -> bool {
@@ -463,6 +470,9 @@ impl Drop for Disks {
     fn drop(&mut self) {
         if self.view_sizes.is_some() {
             return;
+        }
+        if let Some(alive) = self.shared.alive.get() {
+            alive.forget_disks(&*self.shared);
         }
         self.shared.lock().has_ended = true;
         self.shared.changed.notify_all();

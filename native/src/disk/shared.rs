@@ -215,7 +215,7 @@ pub struct Shared {
     pub changed: Condvar,
     /// Signalled when writeback completes or fails, or when a checkpoint is needed.
     pub wake: Wake,
-    /// Makes a failed read visible in the status.
+    /// Makes a failed read and pending I/O visible in the status.
     pub alive: OnceLock<Alive>,
 }
 
@@ -277,6 +277,11 @@ impl Shared {
     /// Ignores poisoning, because a panic terminates the engine.
     pub fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns `None` while another thread holds the lock.
+    pub fn try_lock(&self) -> Option<MutexGuard<'_, State>> {
+        self.state.try_lock().ok()
     }
 
     /// Sleeps for `time` or until the disks are dropped.

@@ -1,8 +1,15 @@
 //! Liveness tracking for the data thread.
 
-use std::sync::Arc;
+use std::fmt::Debug;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
+
+/// The disks of one guest. The data thread may be waiting for them, directly or through QEMU.
+pub trait DiskActivity: Debug + Send + Sync {
+    /// Whether I/O may be in flight. Never waits for that I/O or for the data thread.
+    fn is_busy(&self) -> bool;
+}
 
 /// The data thread's heartbeat, which other threads read. Clones share the same state.
 #[derive(Debug, Clone)]
@@ -12,6 +19,7 @@ pub struct Alive {
     disks_wait_ms: Arc<AtomicU64>,
     are_disks_failing: Arc<AtomicBool>,
     waiting_reads: Arc<AtomicU64>,
+    disks: Arc<Mutex<Vec<Weak<dyn DiskActivity>>>>,
 }
 
 impl Default for Alive {
@@ -22,6 +30,7 @@ impl Default for Alive {
             disks_wait_ms: Arc::default(),
             are_disks_failing: Arc::default(),
             waiting_reads: Arc::default(),
+            disks: Arc::default(),
         }
     }
 }
@@ -67,6 +76,26 @@ impl Alive {
     /// Whether a failed read waits for a failover.
     pub fn is_unreadable(&self) -> bool {
         self.waiting_reads.load(Ordering::Relaxed) > 0
+    }
+
+    /// Includes `disks` in [`Alive::are_disks_busy`].
+    pub fn watch_disks(&self, disks: Weak<dyn DiskActivity>) {
+        self.watched_disks().push(disks);
+    }
+
+    /// Ends that. A reader of the status therefore never holds the last reference, whose release closes the backends.
+    pub fn forget_disks(&self, disks: &dyn DiskActivity) {
+        (self.watched_disks()).retain(|watched| !std::ptr::addr_eq(watched.as_ptr(), disks));
+    }
+
+    /// Whether disk I/O may be in flight now. The answer does not depend on the data thread, which may be stuck.
+    pub fn are_disks_busy(&self) -> bool {
+        let watched = self.watched_disks();
+        (watched.iter().filter_map(Weak::upgrade)).any(|disks| disks.is_busy())
+    }
+
+    fn watched_disks(&self) -> MutexGuard<'_, Vec<Weak<dyn DiskActivity>>> {
+        self.disks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Counts the thread as alive for the next `most`. Call this before an uninterruptible operation.

@@ -384,6 +384,9 @@ pub struct Status {
     /// Whether a failed read of a replicated disk waits for a failover to the other copy.
     #[serde(default)]
     pub disks_unreadable: bool,
+    /// Whether disk I/O may be in flight. Unlike `disks_wait_ms`, this is current while the data thread waits for QEMU.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disks_busy: Option<bool>,
     /// Present while the shared disks lack the writes of a failover journal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub journal: Option<JournalStatus>,
@@ -526,6 +529,7 @@ impl Status {
             disks_wait_ms: 0,
             disks_refuse: false,
             disks_unreadable: false,
+            disks_busy: None,
             journal: None,
             ack_wait_ms: 0,
             half_copies: false,

@@ -381,6 +381,40 @@ impl Backing for Hanging {
 }
 
 #[test]
+fn status_shows_pending_io_without_the_data_thread() {
+    let folder = tempfile::tempdir().expect("create or locate the directory");
+    let barrier = Arc::new(Barrier::new(2));
+    let (store, _) = full_store(&folder.path().join("disk"));
+    let hanging = store.with_backing(Box::new(Hanging(Arc::clone(&barrier))));
+    let wake = Wake::new().expect("create an eventfd");
+    let disks = Disks::new(vec![hanging], 1 << 20, wake).expect("spawn the thread");
+    let alive = Alive::default();
+    let work = disks.work();
+    work.report_to(&alive);
+    let was_busy = thread::scope(|scope| {
+        scope.spawn(|| (disks.device(0)).write(0, Bytes::from_owner(Buffer::new(BLOCK))));
+        while !disks.shared.stores[0].is_busy() {
+            thread::yield_now();
+        }
+        let is_busy = alive.are_disks_busy();
+        barrier.wait();
+        is_busy
+    });
+    assert!(was_busy);
+    // The writeback thread takes the lock whenever it wakes.
+    assert!((0..1000).any(|_| {
+        thread::sleep(Duration::from_millis(1));
+        !alive.are_disks_busy()
+    }));
+    let state = work.0.lock();
+    assert!(alive.are_disks_busy(), "a held lock must not block");
+    drop(state);
+    drop(disks);
+    let _state = work.0.lock();
+    assert!(!alive.are_disks_busy(), "closed disks must not count");
+}
+
+#[test]
 fn full_disk_does_not_hide_a_hung_one() {
     let folder = tempfile::tempdir().expect("create or locate the directory");
     let (full, is_full) = full_store(&folder.path().join("full"));
