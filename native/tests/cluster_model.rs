@@ -14,6 +14,7 @@
 //! `orphan.rs` adds a Xen domain that outlives its engine. `busy.rs` adds a failover while Pacemaker waits for another action.
 //! `deferred_stop.rs` adds an instance that outlives its stop action. `waiting_move.rs` is a separate model of a standby
 //! during a long sync. `rollback.rs` adds a host or a disk that returns from a snapshot, a clock step and lost file times.
+//! `hung_primary.rs` is a separate model of the decision to end a hung primary.
 //!
 //! `service.rs` checks liveness and explains why it does not use stateright for that.
 //!
@@ -40,6 +41,8 @@ mod disk_choices;
 mod early_requests;
 #[path = "cluster_model/tests/guards.rs"]
 mod guards;
+#[path = "cluster_model/tests/hung_primaries.rs"]
+mod hung_primaries;
 #[path = "cluster_model/tests/invariants.rs"]
 mod invariants;
 #[path = "cluster_model/tests/journal.rs"]

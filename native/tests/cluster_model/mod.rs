@@ -10,6 +10,7 @@ mod early_resume;
 mod evidence;
 mod failures;
 mod guard;
+pub mod hung_primary;
 pub mod journal;
 mod observation;
 mod orphan;
