@@ -35,6 +35,8 @@ export const reasonCodes = [
   'protection-off',
   'move-waits',
   'failover-journal',
+  // `kemari status` sets this one.
+  'primary-silent',
   // These identify hazards.
   'device-ejected',
   'link-loss',

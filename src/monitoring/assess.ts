@@ -189,7 +189,9 @@ function assessFailover(
     return verdict('unprotected', why, `kemari status ${resource} --wait`);
   }
   if (replica.condition?.name === 'unready' || replica.status !== IN_SYNC.ready) {
-    const why = `${replica.node} cannot take over: ${replica.condition?.reason ?? replica.status}`;
+    const problem = replica.condition?.reason ?? replica.status;
+    const isOfPrimary = replica.condition?.cause?.code === 'primary-silent';
+    const why = isOfPrimary ? problem : `${replica.node} cannot take over: ${problem}`;
     const next_step = remedyFor(replica.condition?.cause, replica.node, { resource, cluster });
     return verdict('unprotected', why, next_step, replica.condition?.since_ms);
   }

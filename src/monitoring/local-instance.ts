@@ -5,6 +5,7 @@ import { monotonic } from '../common/clock.js';
 import { messageOf, systemCodeOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { isValidResourceName, pathsOf, runRoot, type Environment } from '../common/paths.js';
+import type { CodedProblem } from '../common/reason-code.js';
 import { engineStatus, type EngineStatus } from '../engine/messages.js';
 import { pendingChanges } from '../state/pending-changes.js';
 import { readSettingsRecord } from '../state/settings-record.js';
@@ -40,7 +41,13 @@ const lenient = <Schema extends v.GenericSchema>(schema: Schema) => v.fallback(v
 /** A part that does not parse must not hide the rest of the reply. */
 const reply = v.object({ engine: lenient(engineStatus), condition: lenient(datedCondition) });
 
-const LINK_DOWN = { reason: 'the sync link is down', cause: { code: 'link-lost' } } as const;
+/** A replica cannot tell these causes apart. */
+function primarySilent(node: string | null): CodedProblem {
+  return {
+    reason: `${node ?? 'the primary'} does not answer: its engine or QEMU may hang, or the node or the sync link may have failed`,
+    cause: { code: 'primary-silent', ...(node !== null && { node }) },
+  };
+}
 
 /** The resources that have a run directory. */
 export async function localResources(env: Environment): Promise<string[]> {
@@ -92,7 +99,8 @@ export function localInstanceOf(details: InstanceStatus): Omit<LocalInstance, 'r
     }) ?? phase;
   // The attributes of a failed primary remain until the cluster notices the failure. The replica notices it first.
   const isCutOff = !engine.peer.connected || engine.peer.silent;
-  const derived = conditionOf({ engine, replica_problem: isCutOff ? LINK_DOWN : undefined });
+  const replica_problem = isCutOff ? primarySilent(engine.peer.node) : undefined;
+  const derived = conditionOf({ engine, replica_problem });
   return {
     details,
     engine,

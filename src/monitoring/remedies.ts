@@ -26,6 +26,8 @@ const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string, clo
   'no-route': (node) =>
     `bring up the sync interface on the primary, and check its route to ${node}; the engine retries automatically`,
   'link-lost': () => 'check that both nodes and the sync link are up; the engine reconnects automatically',
+  'primary-silent': (node, resource) =>
+    `kemari status ${resource} --wait; if this lasts, run on ${node}: kemari status ${resource}`,
   'wrong-peer': (node) =>
     `correct the sync address or the sync port of ${node}: see "Sync addresses" in docs/networking.md`,
   'sync-key': (node) =>

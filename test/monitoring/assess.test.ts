@@ -299,6 +299,7 @@ const REMEDIES: Record<ReasonCode, readonly [condition: keyof typeof REPORTS, no
     'peer-unreachable': ['unprotected', ':n2', /TCP port in the firewall of n2;/],
     'no-route': ['unprotected', ':n2', /^bring up the sync interface .* route to n2;/],
     'link-lost': ['unprotected', ':n2', /^check that both nodes and the sync link are up/],
+    'primary-silent': ['unready', ':n1', /run on n1: kemari status vm1$/],
     'wrong-peer': ['unprotected', ':n2', /^correct the sync address or the sync port of n2/],
     'sync-key': ['unprotected', ':n2', /^give the primary and n2 the same sync key/],
     'transport-differs': ['unprotected', ':n2', /on n2, and correct the parameter/],
@@ -540,8 +541,8 @@ test('a secondary that has lost its link does not trust the attributes of the pr
   const engine = { ...reply.engine, peer: { ...reply.engine.peer, connected: false } };
   const { report } = localInstanceOf({ ...reply, engine });
   const peer = { node: 'n1', status: 'protected', condition: undefined };
-  expect(protectionOf(evidenceOf('vm1', cluster(), report, [peer])).reason).toContain(
-    'the sync link is down',
+  expect(protectionOf(evidenceOf('vm1', cluster(), report, [peer])).reason).toMatch(
+    /^n1 does not answer: .* may hang/,
   );
 });
 
