@@ -256,6 +256,8 @@ test('the node attributes and the fencing constraint keep their names', () => {
     settings: 'kemari-settings-vm1',
     silent_link: 'kemari-silent-vm1',
     sync_points: 'kemari.points.vm1',
+    hang_report: 'kemari.hang.vm1',
+    takeover_offer: 'kemari.takeover.vm1',
     thaw: 'kemari-thaw-vm1',
     tie_break: 'kemari.tie-break',
     witness: 'kemari-witness-vm1',

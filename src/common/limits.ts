@@ -100,6 +100,17 @@ export const limits = {
   data_thread_stuck_ms: 15_000,
   /** How long such a thread may take to run again. The whole engine may have stalled with its host. */
   data_thread_wake_ms: 1_000,
+  /** Inactivity after which a primary may hang. The engine's data thread sleeps for at most 500 ms. */
+  stall_ms: 600,
+  /** The range of the silence after which a hung primary is ended. See `pacemaker/hang-threshold.ts`. */
+  hang_min_ms: 1_000,
+  hang_max_ms: 3_000,
+  /** Poll interval of both nodes while a primary may hang. */
+  hang_poll_ms: 100,
+  /** How long a hang report is valid. The secondary's checks for a takeover are at most this old at the kill. */
+  hang_report_ms: 3_000,
+  /** The age at which a new report follows. A secondary that begins its checks therefore has time to complete them. */
+  hang_renewal_ms: 1_000,
   /** The time to start a trivial program from which a failed script does not count. */
   host_stall_ms: 2_000,
   /** Wait for the rest of a script's output after its exit. */

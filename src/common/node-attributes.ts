@@ -95,6 +95,14 @@ export const NODE_ATTRIBUTES = {
   outdated: { name: 'kemari-outdated-RESOURCE', write: 'private', lifetime: 'node', is_restored: false },
   /** `kemari invalidate` sets it to `requested`, and the node's next probe sets the result. */
   disk_check: { name: 'kemari-check-RESOURCE', write: 'private', lifetime: 'request', is_restored: false },
+  /** A hung primary's question, and the secondary's answer. See `fencing/hung-primary.ts`. */
+  hang_report: { name: 'kemari.hang.RESOURCE', write: 'private', lifetime: 'request', is_restored: false },
+  takeover_offer: {
+    name: 'kemari.takeover.RESOURCE',
+    write: 'private',
+    lifetime: 'request',
+    is_restored: false,
+  },
   /** Exists while a backup freezes the guest's file systems. */
   thaw: { name: 'kemari-thaw-RESOURCE', write: 'private', lifetime: 'request', is_restored: false },
   /** All VMs of a node share it, so no supervisor's model decides it alone. See `pacemaker/device-preference.ts`. */

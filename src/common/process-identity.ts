@@ -12,8 +12,16 @@ export interface ProcessIdentity {
   readonly start_time: number;
 }
 
-interface Stat {
+export interface Thread {
+  readonly id: number;
+  readonly name: string;
+  /** Field 3 of /proc/PID/stat, such as `R`. */
   readonly state: string;
+  /** The CPU time so far. */
+  readonly cpu_ticks: number;
+}
+
+interface Stat extends Omit<Thread, 'id'> {
   readonly flags: number;
   readonly start_time: number;
   readonly threads: number;
@@ -30,7 +38,9 @@ function readStat(pid: number | string): Stat | undefined {
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
   const [state = ''] = fields;
   return {
+    name: text.slice(text.indexOf('(') + 1, text.lastIndexOf(')')),
     state,
+    cpu_ticks: Number(fields[11]) + Number(fields[12]),
     flags: Number(fields[6]),
     start_time: Number(fields[19]),
     threads: Number(fields[17]),
@@ -54,14 +64,21 @@ function hasEnded(stat: Stat): boolean {
 /** PF_EXITING in include/linux/sched.h: the thread has left user space and is releasing its resources. */
 const EXITING = 0x4;
 
-/** Whether all threads are exiting. */
-function isExiting({ pid }: ProcessIdentity): boolean {
+/** Empty if the process has ended. */
+export function threadsOf({ pid }: ProcessIdentity): (Thread & Stat)[] {
   try {
-    const threads = readdirSync(`/proc/${pid}/task`);
-    return threads.every((thread) => ((readStat(thread)?.flags ?? EXITING) & EXITING) !== 0);
+    return readdirSync(`/proc/${pid}/task`).flatMap((id) => {
+      const stat = readStat(`${pid}/task/${id}`);
+      return stat ? [{ ...stat, id: Number(id) }] : [];
+    });
   } catch {
-    return true;
+    return [];
   }
+}
+
+/** Whether all threads are exiting. */
+function isExiting(identity: ProcessIdentity): boolean {
+  return threadsOf(identity).every(({ flags }) => (flags & EXITING) !== 0);
 }
 
 export function isAlive(identity: ProcessIdentity): boolean {

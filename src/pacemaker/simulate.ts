@@ -1,7 +1,8 @@
 // What Pacemaker would do now. crm_simulate runs the scheduler's own code on the local copy of the CIB.
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
+import { attributeName } from '../common/node-attributes.js';
 import { descendants } from '../common/xml.js';
 import { parseCib } from './cib.js';
 import { readClusterStatus, type ClusterStatus } from './cluster-status.js';
@@ -16,20 +17,24 @@ export interface Simulation extends TransitionGraph {
   nodesOf(resource: string): string[];
 }
 
+type CibInput = { readonly file: string } | { readonly text: string };
+
 /**
  * The only caller of crm_simulate. Its files are in RAM, because it would otherwise flush a copy of the CIB to a disk
  * that may be busy.
  * @param assumed an action that the scheduler should take for successful, as `RESOURCE_ACTION_0@NODE`
- * @param file a CIB to use instead of the cluster's
+ * @param input a CIB to use instead of the cluster's
  * @throws AgentError if the cluster does not answer
  */
-async function runScheduler(mode: readonly string[], timeout_ms: number, assumed?: string, file?: string) {
+async function runScheduler(mode: readonly string[], timeout_ms: number, assumed?: string, input?: CibInput) {
   const directory = await mkdtemp('/dev/shm/kemari-scheduler-');
   const each_ms = Math.ceil(assumed === undefined ? timeout_ms : timeout_ms / 2);
   const run = (...args: string[]) =>
     tool('crm_simulate', [...args, '--save-output', `${directory}/cib`], limits.cib_bytes, each_ms);
+  const file = input && ('file' in input ? input.file : `${directory}/given`);
   let source = file === undefined ? '--live-check' : `--xml-file=${file}`;
   try {
+    if (input && 'text' in input) await writeFile(`${directory}/given`, input.text);
     // Pacemaker 3.0 drops all XML output that follows an injection, so the injection gets a run of its own.
     if (assumed !== undefined) {
       await run(source, '--quiet', '--op-inject', `${assumed}=0`, '--save-input', `${directory}/input`);
@@ -54,9 +59,37 @@ export async function nextTransition(
   return (await runScheduler(['--run', '--quiet'], timeout_ms, assumed)).graph;
 }
 
+/** The next transition, if `node` could no longer have the Promoted role. */
+export async function transitionWithoutScore(
+  resource: string,
+  node: string,
+  timeout_ms: number,
+): Promise<TransitionGraph> {
+  const cib = await tool('cibadmin', ['--query'], limits.cib_bytes, timeout_ms);
+  const text = withBannedScore(cib, resource, node);
+  return (await runScheduler(['--run', '--quiet'], timeout_ms, undefined, { text })).graph;
+}
+
+/** Edits the text, because parsing and serializing a large CIB would take longer than the scheduler does. Pure. */
+export function withBannedScore(cib: string, resource: string, node: string): string {
+  const isScore = (pair: string): boolean => pair.includes(` name="${attributeName('score', resource)}"`);
+  const ban = (pair: string): string =>
+    isScore(pair) ? pair.replace(/ value="[^"]*"/, ' value="-INFINITY"') : pair;
+  const isOfNode = (part: string): boolean => part.slice(0, part.indexOf('>')).includes(` uname="${node}"`);
+  return cib
+    .split(/(?=<node_state )/)
+    .map((part) => (isOfNode(part) ? part.replace(/<nvpair [^>]*>/g, ban) : part))
+    .join('');
+}
+
 /** The next transition and its result. */
 export async function simulate(timeout_ms: number, assumed?: string, file?: string): Promise<Simulation> {
-  const { output, graph } = await runScheduler(['--simulate'], timeout_ms, assumed, file);
+  const { output, graph } = await runScheduler(
+    ['--simulate'],
+    timeout_ms,
+    assumed,
+    file === undefined ? undefined : { file },
+  );
   const outcome = readClusterStatus({ ...output, children: descendants(output, 'revised_cluster_status') });
   if (outcome.nodes.length === 0) throw new AgentError('protocol', 'crm_simulate has reported no result');
   return {

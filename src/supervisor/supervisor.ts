@@ -15,9 +15,11 @@ import type { StatusReply } from './client/status-reply.js';
 import { checkCibSettings, watchCibFile } from './cluster/cib-settings.js';
 import type { SupervisorParts } from './cluster/parts.js';
 import { checkProbeRecord, prepareProbe } from './cluster/scheduler-guard.js';
+import { HungPrimary } from './fencing/end-hung-primary.js';
 import { endHungReplica } from './fencing/end-hung-replica.js';
 import { FencingCoordinator } from './fencing/fencing-coordinator.js';
 import { mergeJournal } from './fencing/merge-journal.js';
+import { TakeoverOffer } from './fencing/offer-takeover.js';
 import { whyNoColdStart } from './fencing/promotion-checks.js';
 import { FileSystemFreeze, requireFreezable } from './freeze/file-system-freeze.js';
 import { thawAttributes } from './freeze/thaw-reminder.js';
@@ -84,6 +86,8 @@ export class Supervisor {
     const busyFailover = new BusyFailover(instance, this.#promoter);
     const nextBoot = new NextBoot(parts, state.bootWatch.voting);
     const media = new MediaWatch(parts);
+    const hungPrimary = new HungPrimary(instance);
+    const takeover = new TakeoverOffer(instance);
     runLoop(parts, {
       tick: () => store.emit('tick'),
       link: async () => {
@@ -91,7 +95,9 @@ export class Supervisor {
       },
       grant: () => coordinator.continueEarly(),
       fencing: () => coordinator.runSteps(),
-      hung: () => endHungReplica(instance, coordinator),
+      hung_primary: () => hungPrimary.step(),
+      takeover: () => takeover.step(),
+      hung_replica: () => endHungReplica(instance, coordinator),
       blocked: () => this.#promoter.checkBlocked(),
       busy: () => busyFailover.step(),
       unpromoted: () => this.#demoter.demoteIfUnwanted(),

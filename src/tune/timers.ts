@@ -1,6 +1,7 @@
 // Chooses Corosync's timers and the timeout of the quorum device. Pure.
 import { DEFAULT_TIMERS } from '../doctor/corosync.js';
 import { PREFERENCE_KEY } from '../pacemaker/device-preference.js';
+import { hangThresholdOf } from '../pacemaker/hang-threshold.js';
 import type { Advice, Change, CommandLine, Proposal } from './change.js';
 import type { TuneEvidence } from './evidence.js';
 import { RELOAD, linksOf, pingObstacle, pingTimerChanges } from './ping-timers.js';
@@ -97,11 +98,12 @@ function planToken(evidence: TuneEvidence, requested_ms: number | undefined): Ti
   });
   const update = (pairs: string[]): CommandLine => ['pcs', 'cluster', 'config', 'update', 'totem', ...pairs];
   const edits = options.map(([name, value]) => (value === '' ? `remove ${name}` : `set ${name}: ${value}`));
+  const hang = describeHangThreshold(now.token_ms, token_ms);
   const change: Change = {
     id: 'token',
     summary: `Change Corosync's token timeout from ${now.token_ms} ms to ${token_ms} ms`,
-    benefit: `Corosync detects a failed node after ${token_ms + timers.consensus_ms} ms instead of ${now.token_ms + now.consensus_ms} ms.`,
-    risk: `A node that stalls for longer than the new detection time is fenced. That can cost an unprotected guest. A slightly shorter stall of its network has the same effect.${token_ms < DEFAULT_TOKEN_MS ? ' This token needs physical hosts and a network that only Corosync uses.' : ''}`,
+    benefit: `Corosync detects a failed node after ${token_ms + timers.consensus_ms} ms instead of ${now.token_ms + now.consensus_ms} ms.${hang.benefit}`,
+    risk: `A node that stalls for longer than the new detection time is fenced. That can cost an unprotected guest. A slightly shorter stall of its network has the same effect.${hang.risk}${token_ms < DEFAULT_TOKEN_MS ? ' This token needs physical hosts and a network that only Corosync uses.' : ''}`,
     other_resources:
       'The same detection time applies to all resources. Those on a fenced node restart elsewhere.',
     // A reload derives knet's ping timers from the previous token, so a second one must follow that of pcs.
@@ -111,6 +113,17 @@ function planToken(evidence: TuneEvidence, requested_ms: number | undefined): Ti
     expected: { 'runtime.config.totem.token': token_ms },
   };
   return { timers, changes: [...pingTimerChanges(cmap, token_ms), change], advice: [] };
+}
+
+/** The sentences for the threshold that follows the token. They are empty if it stays the same. */
+function describeHangThreshold(old_token_ms: number, token_ms: number): Pick<Change, 'benefit' | 'risk'> {
+  const before_ms = hangThresholdOf(old_token_ms);
+  const after_ms = hangThresholdOf(token_ms);
+  if (after_ms === before_ms) return { benefit: '', risk: '' };
+  return {
+    benefit: ` Kemari ends a hung primary after ${after_ms} ms instead of ${before_ms} ms.`,
+    risk: ` A guest whose engine or QEMU is stopped for ${after_ms} ms fails over, and is unprotected until a resync has ended.`,
+  };
 }
 
 function clusterObstacle({ uses_sbd, uses_dlm, votes, settings }: TuneEvidence): Advice | undefined {

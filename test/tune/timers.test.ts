@@ -122,3 +122,22 @@ test('a short token is refused if only some links have ping timers', () => {
   const cmap = { ...TWO_LINKS, 'totem.interface.0.knet_ping_timeout': '400' };
   expect(planTimers(evidenceOf({ cmap }), 300).advice).toMatchObject([{ refused: 'token' }]);
 });
+
+test.for<[Cluster, number | undefined, number | undefined]>([
+  [{}, undefined, 1000],
+  [{}, 300, 1000],
+  [{}, 2000, 2000],
+  [{}, 10_000, undefined],
+  [{ cmap: { 'totem.token': '1000' } }, 300, undefined],
+])(
+  'the change of the token names a new threshold of a hang: %j with --token %s',
+  ([cluster, token_ms, named]) => {
+    const change = planTimers(evidenceOf(cluster), token_ms).changes.find(({ id }) => id === 'token');
+    const numbers = [
+      /hung primary after (\d+)/.exec(change?.benefit ?? ''),
+      /stopped for (\d+)/.exec(change?.risk ?? ''),
+    ];
+    expect(change).toBeDefined();
+    expect(numbers.map((match) => match?.[1])).toEqual([named?.toString(), named?.toString()]);
+  },
+);

@@ -1,7 +1,6 @@
 // A hung engine on the secondary cannot discard its replica, so the primary's output waits until Pacemaker stops that engine.
 // The supervisor kills it instead, on the evidence on which it would discard the replica. It then acknowledges the
 // primary's outdate request.
-import { AgentError } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { decide } from '../../fencing/decide.js';
 import { checkNodeResponds } from '../../pacemaker/dc-query.js';
@@ -12,7 +11,7 @@ import type { FencingCoordinator } from './fencing-coordinator.js';
 
 export async function endHungReplica(parts: InstanceParts, coordinator: FencingCoordinator): Promise<void> {
   const { store, state } = parts;
-  const { seen, session } = state.local;
+  const { seen } = state.local;
   if (seen?.state !== 'in-sync') return;
   const snapshot = await queryCluster(parts, 'constraint', { dc_ms: limits.dc_initial_ms });
   const disconnected = { ...seen, peer: { ...seen.peer, connected: false } };
@@ -26,10 +25,9 @@ export async function endHungReplica(parts: InstanceParts, coordinator: FencingC
     store.model.operations.length > 0
   )
     return;
-  state.abandon(
-    new AgentError('engine-failed', `the engine hangs: killed it so that ${decision.requester} can continue`),
-  );
-  // The cleanup is queued behind a request to that engine, so the kill bypasses the queue.
   // The acknowledgement enters the queue now, ahead of the stop that Pacemaker sends for this failure.
-  await Promise.all([session?.kill(), coordinator.acknowledge(decision.token)]);
+  await Promise.all([
+    state.killHung('the engine hangs', `${decision.requester} can continue`),
+    coordinator.acknowledge(decision.token),
+  ]);
 }

@@ -301,6 +301,12 @@ export class ResourceState {
     void this.queue.run(() => this.#cleanUpLost());
   }
 
+  /** Like `abandon`. The cleanup is queued behind a request to the hung engine, so the kill bypasses the queue. */
+  async killHung(symptom: string, purpose: string): Promise<void> {
+    this.abandon(new AgentError('engine-failed', `${symptom}: killed it so that ${purpose}`));
+    await this.local.session?.kill();
+  }
+
   /** Bypasses the queue. While the score exists, Pacemaker would restart the guest here instead of failing over. */
   #lose(reason: AgentError): void {
     if (this.#phase === 'stopping') return;

@@ -5,7 +5,7 @@ import { isComplete } from '../../fencing/decide.js';
 import { decideScore } from '../../fencing/promotion/score.js';
 import { formatNodeState } from '../../state/attribute.js';
 import { formatCondition } from './condition.js';
-import { isActive, isCibHeld, type Model, type Observation } from './model.js';
+import { isActive, isCibHeld, isReplicaCutOff, type Model, type Observation } from './model.js';
 import { BANNED, offeredScore, scoreAttributeValue } from './score-attribute.js';
 import { statusAttributeValue } from './status-attribute.js';
 
@@ -17,7 +17,7 @@ export type AttributeValues = { readonly [Key in AttributeKey]?: string | null |
  * @param score the last score that this function has derived
  */
 export function desiredAttributes(model: Model, score: string | null, now: number): AttributeValues {
-  const { phase, observation: seen, condition } = model;
+  const { phase, observation: seen, condition, takeover_offer: offer } = model;
   const { last_failure, replaced, witness, advice, candidate, forced_boot, settings, disk_claim } = model;
   const isHeld = isCibHeld(model, now);
   const protection = model.operations.includes('stop') ? null : condition && formatCondition(condition);
@@ -30,6 +30,8 @@ export function desiredAttributes(model: Model, score: string | null, now: numbe
     sync_points: model.sync_points,
     pending: isActive(model) ? model.pending : model.pending && null,
     silent_link: witness === undefined ? undefined : silentLink(model),
+    hang_report: isActive(model) ? model.hang_report : model.hang_report && null,
+    takeover_offer: offer && (now < offer.until && isReplicaCutOff(model) ? offer.value : null),
     ...{ last_failure, replaced, witness, advice, candidate, forced_boot, settings, disk_claim },
   };
   // state.json may still change, so the stop action publishes the node state afterwards.

@@ -85,6 +85,9 @@ export interface Model {
   readonly disk_claim?: string;
   readonly forced_boot?: string;
   readonly settings?: string;
+  /** See `fencing/hung-primary.ts`. */
+  readonly hang_report?: string | null;
+  readonly takeover_offer?: { readonly value: string; readonly until: number };
   /** It counts only while state.json refers to a journal. */
   readonly journal?: JournalReport;
   readonly old_primary?: OldPrimary;
@@ -94,6 +97,8 @@ export interface Model {
   readonly fencing?: 'due' | 'waiting' | undefined;
   /** The engine has not answered the last status request, or its data thread has stood still for as long. */
   readonly is_engine_hung?: boolean;
+  /** A protected primary is late with its answer, or its data thread stands still. */
+  readonly is_stall_suspected?: boolean;
   readonly link_down_at?: number | undefined;
   /** The witness hears only this primary. */
   readonly is_grant_due?: boolean;
@@ -132,6 +137,13 @@ export function initialModel(now: number): Model {
 /** The engine is running and no stop is pending, so new work may start. */
 export function isActive({ phase, operations }: Model): boolean {
   return phase === 'running' && !operations.includes('stop');
+}
+
+/** The instance has a replica, and does not hear its primary. */
+export function isReplicaCutOff(model: Model): boolean {
+  const engine = model.observation?.engine;
+  if (engine?.state !== 'in-sync' || !isActive(model)) return false;
+  return !engine.peer.connected || engine.peer.silent;
 }
 
 /**

@@ -1,6 +1,6 @@
 // When the supervisor queries the cluster outside an operation. Pure.
 import { limits } from '../../common/limits.js';
-import { isActive, isCibHeld, type Model } from './model.js';
+import { isActive, isCibHeld, isReplicaCutOff, type Model } from './model.js';
 
 /** The last run of a job. Both times are -Infinity before the first. */
 export interface Run {
@@ -52,7 +52,20 @@ export const SCHEDULE = {
     if (fencing === 'waiting') return last.ended_at + fencingPollMs(link_down_at ?? now, now);
     return fencing === 'due' ? -Infinity : Infinity;
   },
-  hung: (model, last) =>
+  /** A pair with a witness is tuned for a short gap, so its primary is checked more often. */
+  hung_primary(model, last) {
+    if (model.is_stall_suspected) return last.ended_at + limits.hang_poll_ms;
+    if (!isActive(model) || model.observation?.engine?.state !== 'protected') return Infinity;
+    return last.ended_at + (model.witness ? limits.fencing_poll_ms : limits.tick_ms);
+  },
+  /** A hold shows that the witness has lost the primary's supervisor. The polls of many VMs would delay their promotions. */
+  takeover(model, { began_at, ended_at }, now) {
+    if (!isReplicaCutOff(model) || model.operations.length > 0 || isCibHeld(model, now)) return Infinity;
+    const isRecent = now - (model.link_down_at ?? now) < limits.hang_max_ms;
+    const pause_ms = model.witness && isRecent ? limits.hang_poll_ms : limits.tick_ms;
+    return Math.max(began_at + pause_ms, ended_at + limits.hang_poll_ms);
+  },
+  hung_replica: (model, last) =>
     model.is_engine_hung && isActive(model) ? last.ended_at + limits.tick_ms : Infinity,
   blocked: ({ blocked_at }, last, now) => after(blocked_at, last, fencingPollMs(blocked_at ?? now, now)),
   /** A slow run lengthens the pause, so that the queries of many VMs leave CPU time for their guests. */

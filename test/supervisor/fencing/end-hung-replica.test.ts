@@ -5,6 +5,7 @@ import { decide, type Decision } from '../../../src/fencing/decide.js';
 import { checkNodeResponds } from '../../../src/pacemaker/dc-query.js';
 import { endHungReplica } from '../../../src/supervisor/fencing/end-hung-replica.js';
 import { FencingCoordinator } from '../../../src/supervisor/fencing/fencing-coordinator.js';
+import { ResourceState } from '../../../src/supervisor/instance/resource-state.js';
 import { Store } from '../../../src/supervisor/model/store.js';
 
 vi.mock('../../../src/fencing/decide.js');
@@ -42,7 +43,7 @@ test.for<[string, string, Decision, (store: Store) => unknown, boolean]>([
   });
   const kill = vi.fn();
   const acknowledge = vi.fn();
-  const instance = { local: { seen: { state }, session: { kill } }, abandon: vi.fn() };
+  const instance = { local: { seen: { state } }, killHung: kill };
   await Promise.allSettled([endHungReplica({ store, state: instance } as never, { acknowledge } as never)]);
   expect(kill.mock.calls.length > 0).toBe(expected);
   expect(acknowledge.mock.calls.length > 0).toBe(expected);
@@ -73,6 +74,8 @@ test.for<[string, 'engineStatus' | 'outdate' | undefined, string[]]>([
     queue,
     exclusively: queue.run.bind(queue),
     abandon: () => void queue.run(step('cleanup')),
+    // eslint-disable-next-line @typescript-eslint/unbound-method -- `state` becomes its `this`
+    killHung: ResourceState.prototype.killHung,
     engineStatus: step('engineStatus'),
   };
   const parts = {

@@ -22,6 +22,7 @@ const condition = (engine: Partial<ConditionEvidence['engine']>, rest: Partial<C
       disks_wait_ms: 0,
       disks_refuse: false,
       ack_wait_ms: 0,
+      data_thread_idle_ms: 0,
       ...engine,
     },
     ...rest,
@@ -43,6 +44,11 @@ test.each([
   [condition({ disks_refuse: true, ...errorIn('disks', 'no space') }), 'unhealthy', 'no space'],
   [condition({ ack_wait_ms: 2_999 }), 'protected', null],
   [condition({ ack_wait_ms: 3_000 }), 'unhealthy', expect.stringMatching(/sync link is too slow/) as string],
+  [
+    condition({ ack_wait_ms: 3_000, data_thread_idle_ms: 3_000 }),
+    'unhealthy',
+    expect.stringMatching(/^QEMU or the engine/) as string,
+  ],
   [condition({ state: 'frozen', ack_wait_ms: 9_000, ...errorIn('replication', 'lost') }), 'frozen', 'lost'],
   [condition({}, { guest_problem: coded('health-check', 'script failed') }), 'unhealthy', 'script failed'],
   [

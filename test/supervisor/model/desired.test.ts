@@ -111,3 +111,16 @@ test('only a replica with a witness reports a silent link, until it stops', () =
   expect(reportOf('in-sync', true, { witness: null, phase: 'stopping' })).toBeNull();
   expect(reportOf('in-sync', true, {})).toBeUndefined();
 });
+
+test('a takeover offer stands only while the replica waits for its primary', () => {
+  const offerOf = (state: EngineState, silent: boolean, change: Partial<Model> = {}) => {
+    const engine = { state, peer: { connected: true, silent } } as EngineStatus;
+    const given = model(state, { takeover_offer: { value: '3:1000:a', until: 2 }, ...change }, { engine });
+    return desiredAttributes(given, null, 1).takeover_offer;
+  };
+  expect(offerOf('in-sync', true)).toBe('3:1000:a');
+  expect([offerOf('in-sync', false), offerOf('empty', true)]).toEqual([null, null]);
+  expect(offerOf('in-sync', true, { phase: 'lost' })).toBeNull();
+  expect(offerOf('in-sync', true, { takeover_offer: { value: '3:1000:a', until: 1 } })).toBeNull();
+  expect(offerOf('in-sync', true, { operations: ['stop'] })).toBeNull();
+});

@@ -15,6 +15,7 @@ function runs(job: Job, change: Partial<Model>): number[] {
 
 const replica = (connected: boolean) =>
   ({ engine: { state: 'in-sync', peer: { connected } } }) as Observation;
+const PROTECTED = { engine: { state: 'protected' } } as Observation;
 const ALONE = { failover_while_busy: true, observation: replica(false) };
 
 test.for<[Job, Partial<Model>, number[]]>([
@@ -22,6 +23,14 @@ test.for<[Job, Partial<Model>, number[]]>([
   ['verify', { phase: 'lost' }, [30, 60, 90, 120, 150]],
   ['fencing', {}, []],
   ['fencing', { fencing: 'waiting', link_down_at: -29_400 }, [0, 0.25, 0.5, 1.5, 2.5]],
+  ['hung_primary', ALONE, []],
+  ['hung_primary', { observation: PROTECTED }, [0, 1, 2, 3, 4]],
+  ['hung_primary', { observation: PROTECTED, witness: '{}' }, [0, 0.25, 0.5, 0.75, 1]],
+  ['hung_primary', { is_stall_suspected: true }, [0, 0.1, 0.2, 0.3, 0.4]],
+  ['takeover', { observation: replica(true) }, []],
+  ['takeover', ALONE, [0, 1, 2, 3, 4]],
+  ['takeover', { ...ALONE, witness: '{}', link_down_at: -2800 }, [0, 0.1, 1.1, 2.1, 3.1]],
+  ['takeover', { ...ALONE, cib_held_until: 15_000 }, [15, 16, 17, 18, 19]],
   ['blocked', { blocked_at: 0 }, [0.25, 0.5, 0.75, 1, 1.25]],
   ['busy', { ...ALONE, failover_while_busy: false }, []],
   ['busy', { ...ALONE, operations: ['promote'] }, []],

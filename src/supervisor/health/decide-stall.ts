@@ -1,0 +1,46 @@
+// Tells a hung engine or QEMU from a slow one. Pure.
+//
+// A slow process waits for a CPU, for memory or for a disk, or it computes. One of its threads is then runnable or blocked in the
+// kernel, or a disk request is pending. A hung process is stopped, or all its threads sleep. A process that hangs in a loop or in the
+// kernel therefore counts as slow, and keeps the long limits of the monitor.
+import { limits } from '../../common/limits.js';
+import type { Thread } from '../../common/process-identity.js';
+import type { EngineStatus } from '../../engine/messages.js';
+import { disksHang } from './hanging-disks.js';
+
+/** `engine`: the engine does not answer. `data-thread`: it answers, but its data thread stands still, usually waiting for QEMU. */
+export type Stall = 'engine' | 'data-thread';
+
+type Status = Pick<
+  EngineStatus,
+  'role' | 'accel' | 'data_thread_idle_ms' | 'disks_busy' | 'disks_wait_ms' | 'disks_refuse'
+>;
+
+/**
+ * Returns a stall that the guest's disks do not explain.
+ * @param engine the last answer
+ * @param unanswered_ms how long a later request has waited, if there is one
+ */
+export function stallOf(engine: Status, unanswered_ms: number | undefined): Stall | undefined {
+  // An engine of release 0.8.0 does not report pending I/O. Xen's vCPUs and daemons are not among the engine's threads.
+  if (engine.disks_busy === undefined || engine.accel === 'xen') return undefined;
+  const standsStill = engine.data_thread_idle_ms >= limits.stall_ms;
+  if (disksHang(engine) || engine.disks_refuse || (standsStill && engine.disks_busy)) return undefined;
+  if (unanswered_ms !== undefined) return unanswered_ms >= limits.stall_ms ? 'engine' : undefined;
+  return standsStill ? 'data-thread' : undefined;
+}
+
+/** The states of proc(5) for a runnable thread, and for an uninterruptible wait. */
+const RUNNABLE = 'R';
+const BLOCKED = 'D';
+
+/**
+ * Whether one of the threads may still end the stall by itself. A vCPU that gets CPU time cannot: it would have obeyed a request to
+ * stop.
+ * @param earlier the same threads at the previous check
+ */
+export function isAnyAtWork(threads: readonly Thread[], earlier: readonly Thread[]): boolean {
+  const runsGuest = ({ id, name, cpu_ticks }: Thread): boolean =>
+    /^CPU \d+\//.test(name) && earlier.some((one) => one.id === id && one.cpu_ticks < cpu_ticks);
+  return threads.some((one) => one.state === BLOCKED || (one.state === RUNNABLE && !runsGuest(one)));
+}

@@ -1,0 +1,41 @@
+import { expect, test } from 'vitest';
+import type { Thread } from '../../../src/common/process-identity.js';
+import type { EngineStatus } from '../../../src/engine/messages.js';
+import { isAnyAtWork, stallOf, type Stall } from '../../../src/supervisor/health/decide-stall.js';
+import { status } from '../../fixtures/evidence.js';
+
+const STILL = { data_thread_idle_ms: 700 };
+
+test.for<[string, Partial<EngineStatus>, number | undefined, Stall | undefined]>([
+  ['a data thread that waits for the link', { data_thread_idle_ms: 510 }, undefined, undefined],
+  ['a data thread that stands still', STILL, undefined, 'data-thread'],
+  ['a late answer', STILL, 200, undefined],
+  ['no answer', {}, 700, 'engine'],
+  ['no answer after ordinary disk I/O', { disks_busy: true }, 700, 'engine'],
+  ['a wait for a disk', { ...STILL, disks_busy: true }, undefined, undefined],
+  ['no answer after a wait for a disk', { ...STILL, disks_busy: true }, 700, undefined],
+  ['no answer after a hung write', { disks_wait_ms: 1000 }, 700, undefined],
+  ['a failing disk', { ...STILL, disks_refuse: true }, undefined, undefined],
+  ['an engine of release 0.8.0', { ...STILL, disks_busy: undefined }, 700, undefined],
+  ['a guest on Xen', { ...STILL, accel: 'xen' }, undefined, undefined],
+])('the stall for %s', ([, change, unanswered_ms, expected]) => {
+  expect(stallOf(status({ role: 'primary', disks_busy: false, ...change }), unanswered_ms)).toBe(expected);
+});
+
+test.for<[name: string, state: string, cpu_ticks: number, boolean]>([
+  ['qemu-system-x86', 'S', 5, false],
+  ['qemu-system-x86', 'T', 5, false],
+  ['qemu-system-x86', 'R', 5, true],
+  ['qemu-system-x86', 'R', 9, true],
+  ['disk-writes', 'D', 5, true],
+  ['CPU 0/KVM', 'R', 9, false],
+  ['CPU 0/KVM', 'R', 5, true],
+  ['CPU 0/KVM', 'D', 9, true],
+])(
+  'whether the thread %s in state %s is at work, with %i ticks after 5',
+  ([name, state, cpu_ticks, expected]) => {
+    const thread: Thread = { id: 1, name, state, cpu_ticks };
+    const sleeper: Thread = { id: 2, name: 'worker', state: 'S', cpu_ticks: 0 };
+    expect(isAnyAtWork([sleeper, thread], [sleeper, { ...thread, cpu_ticks: 5 }])).toBe(expected);
+  },
+);
