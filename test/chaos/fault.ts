@@ -32,7 +32,7 @@ export const SIDES: readonly Side[] = ['primary', 'secondary'];
 export const otherSide = (side: Side): Side => (side === 'primary' ? 'secondary' : 'primary');
 
 /** The patterns are anchored so that they do not match the shell that runs pgrep. */
-const PROCESSES = {
+export const PROCESSES = {
   engine: 'pidof kemari-engine',
   QEMU: 'pgrep -f "^/usr/bin/qemu-system"',
   follower: 'pgrep --newest -f "^/usr/bin/qemu-system"',

@@ -29,6 +29,8 @@ const CASE_FIELDS = [
 export const OUTAGE_FIELD_NAMES = [
   ...CASE_FIELDS.map(({ name }) => name),
   'outage_busy_extra_s',
+  'outage_hang_ratio',
+  'outage_hang_untuned_s',
   'outage_rounds',
   'outage_rounds_waited',
   'outage_saturation_fencings',
@@ -44,6 +46,16 @@ export const OUTAGE_FIELDS: readonly Field[] = [
     name: 'outage_busy_extra_s',
     title: 'further gap while Pacemaker is busy',
     ...{ unit: 's', measure: 'outage-busy', target: { most: 3 } },
+  },
+  {
+    name: 'outage_hang_ratio',
+    title: "median gap: a hung engine or QEMU, tune's defaults",
+    ...{ unit: '× power failure', measure: 'outage-hang', target: { most: 1.2 } },
+  },
+  {
+    name: 'outage_hang_untuned_s',
+    title: 'worst gap: a hung engine or QEMU, before tuning',
+    ...{ unit: 's', measure: 'outage-hang', target: { most: 10 } },
   },
   { name: 'outage_rounds', title: 'losses of a primary after tuning', ...ROUNDS },
   { name: 'outage_rounds_waited', title: 'those that waited for fencing', ...ROUNDS, target: { most: 0 } },

@@ -1,9 +1,11 @@
-// One round of the outage benchmark: a node loses power, is fenced and boots again.
+// One round of the outage benchmark: a node loses power, the sync link fails, or a process hangs.
 import { readFile } from 'node:fs/promises';
+import { PROCESSES } from '../../chaos/fault.js';
 import { stamp_ms } from '../../demo/cluster-watch.js';
 import { hasJournal } from '../../lab/kemari/journal.js';
 import { beginSlowAction } from '../../lab/slow-action.js';
 import { waitFor } from '../../lab/wait-for.js';
+import type { Placement } from '../density/fleet.js';
 import { OTHER, WAIT, type OutageCluster } from './cluster.js';
 import { outageOf, type Outage } from './figures.js';
 
@@ -84,6 +86,31 @@ export async function cutSyncLink(
   const gap_ms = Math.max(...clients.map(({ answers }) => outageOf(answers, cut_ms, Infinity).gap_ms));
   const summary = `gap ${(gap_ms / 1000).toFixed(2)} s; ${node} lost its sync link`;
   return { gap_ms, waited: false, victim_was_dc: node === dc, summary };
+}
+
+export const HUNG_PROCESSES = ['engine', 'QEMU'] as const;
+export type HungProcess = (typeof HUNG_PROCESSES)[number];
+
+/**
+ * Stops a process of the primary, and never continues it. The cluster must be ready.
+ * @param is_busy a slow action holds Pacemaker up until the guest has answered
+ */
+export async function hangProcess(
+  { lab, guests, clients }: OutageCluster,
+  { primary, secondary }: Placement,
+  what: HungProcess,
+  is_busy: boolean,
+): Promise<Round> {
+  const { dc } = await lab.status(primary);
+  const endSlowAction = is_busy ? await beginSlowAction(lab, secondary) : undefined;
+  const stop_ms = Date.now();
+  await lab.node(primary).run(['bash', '-c', `kill -STOP $(${PROCESSES[what]})`]);
+  await Promise.all(clients.map((client) => client.answered(REPLIES_AFTER_CUT)));
+  await endSlowAction?.();
+  await Promise.all(guests.map((guest) => guest.promotedOn(secondary, WAIT.timeout_ms)));
+  const gap_ms = Math.max(...clients.map(({ answers }) => outageOf(answers, stop_ms, Infinity).gap_ms));
+  const summary = `gap ${(gap_ms / 1000).toFixed(2)} s; ${what} hung on ${primary} (${primary === dc ? 'DC' : 'not DC'})`;
+  return { gap_ms, waited: false, victim_was_dc: primary === dc, summary };
 }
 
 /** The time of the first start of the resource `OTHER` after `from_ms`. */

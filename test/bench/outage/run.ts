@@ -1,4 +1,4 @@
-// npm run bench -- --outage: measures the gap after a power failure, before and after `kemari tune --apply`.
+// npm run bench -- --outage: measures the gap after a power failure or a hang, before and after `kemari tune --apply`.
 import type { Reporter } from '../../demo/reporter.js';
 import type { LabOptions } from '../../lab/settings.js';
 import type { DiskMode } from '../../scenarios/protected-guest.js';
@@ -12,7 +12,7 @@ import type { Settings } from '../settings.js';
 import { OutageCluster } from './cluster.js';
 import type { Case } from './fields.js';
 import { recordSeries, type Outage, type Series } from './figures.js';
-import { cutPower, cutSyncLink, type Round } from './round.js';
+import { cutPower, cutSyncLink, hangProcess, HUNG_PROCESSES, type HungProcess, type Round } from './round.js';
 
 interface Layout {
   readonly name: string;
@@ -30,6 +30,7 @@ const PARTS = [
   'outage-secondary',
   'outage-primary',
   'outage-busy',
+  'outage-hang',
   'outage-shared',
   'outage-sync-link',
   'outage-fast',
@@ -60,6 +61,8 @@ class OutageRun {
   readonly #afterSaturation: Outage[] = [];
   /** One value for each cluster. */
   readonly #busyExtra_s: number[] = [];
+  readonly #hangRatios: number[] = [];
+  readonly #untunedHangs_ms: number[] = [];
 
   constructor(wanted: Arguments, reporter: Reporter) {
     this.#wanted = wanted;
@@ -72,7 +75,14 @@ class OutageRun {
     const layouts = LAYOUTS.filter(({ name }) => this.#selects(name, LAYOUT_NAMES));
     for (const layout of layouts) {
       const parts = (
-        ['outage-secondary', 'outage-primary', 'outage-busy', 'outage-sync-link', layout.last_part] as const
+        [
+          'outage-secondary',
+          'outage-primary',
+          'outage-busy',
+          'outage-hang',
+          'outage-sync-link',
+          layout.last_part,
+        ] as const
       ).filter((part) => this.#selects(part));
       await this.#attempt(layout.title, parts, () =>
         this.#on(layout, '', (cluster) => this.#compare(cluster, layout.title, parts)),
@@ -88,6 +98,10 @@ class OutageRun {
     recordSeries(this.#results, this.#series, this.#afterSaturation);
     if (this.#busyExtra_s.length > 0)
       this.#results.figure('outage_busy_extra_s', Math.max(...this.#busyExtra_s));
+    if (this.#hangRatios.length > 0) {
+      this.#results.figure('outage_hang_ratio', Math.max(...this.#hangRatios));
+      this.#results.figure('outage_hang_untuned_s', Math.max(...this.#untunedHangs_ms) / 1000);
+    }
     return { results: this.#results, failures: this.#failures };
   }
 
@@ -125,8 +139,8 @@ class OutageRun {
   async #compare(cluster: OutageCluster, title: string, parts: readonly Part[]): Promise<void> {
     const settings = this.#settings;
     const before_ms: number[] = [];
-    // The busy case has a baseline of its own.
-    const needsBefore = parts.some((part) => part !== 'outage-busy');
+    // These cases have baselines of their own.
+    const needsBefore = parts.some((part) => part !== 'outage-busy' && part !== 'outage-hang');
     for (let index = 0; needsBefore && index < settings.outage_default_rounds; index += 1) {
       // Without a witness, both losses wait for the same detection and the same fencing.
       const round = await lose(cluster, index % 2 === 0 ? 'primary' : 'secondary');
@@ -158,6 +172,7 @@ class OutageRun {
         this.#failures.push(`${title}, ${name}: the rounds did not cover both the DC and another node`);
     };
 
+    if (parts.includes('outage-hang')) await this.#hangUntuned(cluster, title);
     if (parts.includes('outage-secondary')) {
       await cluster.useWitness(true);
       await measure('secondary', settings.outage_default_rounds, () => lose(cluster, 'secondary'));
@@ -172,6 +187,11 @@ class OutageRun {
     if (parts.includes('outage-busy')) {
       await cluster.tune();
       await this.#compareBusy(cluster, title);
+    }
+    if (parts.includes('outage-hang')) {
+      await cluster.tune();
+      await this.#compareHangs(cluster, title, 'idle');
+      await this.#compareHangs(cluster, title, 'busy');
     }
     if (parts.includes('outage-shared')) {
       await cluster.tune('--failover-journal');
@@ -212,6 +232,37 @@ class OutageRun {
     this.#busyExtra_s.push((busy.most - idle.median) / 1000);
   }
 
+  /** Each process hangs once with an idle Pacemaker, and once with a busy one. */
+  async #hangUntuned(cluster: OutageCluster, title: string): Promise<void> {
+    const gaps_ms: number[] = [];
+    for (const kind of ['idle', 'busy'] as const)
+      for (const what of HUNG_PROCESSES) {
+        const round = await hang(cluster, what, kind === 'busy');
+        gaps_ms.push(round.gap_ms);
+        await this.#report(cluster, `hang before tuning, ${kind}`, round);
+      }
+    this.#untunedHangs_ms.push(this.#results.record(`${title}, hang before tuning: gap`, 'ms', gaps_ms).most);
+  }
+
+  /** Alternates between a power failure of the primary and a hang of each process. Each ratio compares two medians. */
+  async #compareHangs(cluster: OutageCluster, title: string, kind: 'idle' | 'busy'): Promise<void> {
+    const count = Math.ceil(this.#settings.outage_rounds / 4);
+    const gaps_ms = { power: [] as number[], engine: [] as number[], QEMU: [] as number[] };
+    for (let index = 0; index < count; index += 1)
+      for (const what of ['power', ...HUNG_PROCESSES] as const) {
+        const round =
+          what === 'power'
+            ? await lose(cluster, 'primary', kind === 'busy')
+            : await hang(cluster, what, kind === 'busy');
+        gaps_ms[what].push(round.gap_ms);
+        await this.#report(cluster, `${what}, ${kind} ${index + 1}/${count}`, round);
+      }
+    const medianOf = (what: keyof typeof gaps_ms, fault: string): number =>
+      this.#results.record(`${title}, ${fault}, ${kind} Pacemaker: gap`, 'ms', gaps_ms[what]).median;
+    const power_ms = medianOf('power', 'power failure');
+    for (const what of HUNG_PROCESSES) this.#hangRatios.push(medianOf(what, `hung ${what}`) / power_ms);
+  }
+
   /** Starts a tuned cluster of each layout. They share one period of saturation. */
   async #saturate(layouts: readonly Layout[], clusters: readonly OutageCluster[] = []): Promise<void> {
     const next = layouts[clusters.length];
@@ -245,9 +296,14 @@ class OutageRun {
   }
 }
 
-async function lose(cluster: OutageCluster, role: 'primary' | 'secondary'): Promise<Round> {
+async function lose(cluster: OutageCluster, role: 'primary' | 'secondary', is_busy = false): Promise<Round> {
   const [placement] = await cluster.ready();
-  return cutPower(cluster, placement?.[role] ?? '');
+  return cutPower(cluster, placement?.[role] ?? '', is_busy);
+}
+
+async function hang(cluster: OutageCluster, what: HungProcess, is_busy: boolean): Promise<Round> {
+  const [placement] = (await cluster.ready()) as [Placement];
+  return hangProcess(cluster, placement, what, is_busy);
 }
 
 /** Moves the guest if that is needed, and returns its primary. With three nodes, the third may stay the DC. */
