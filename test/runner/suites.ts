@@ -393,6 +393,7 @@ export const LONG_SUITES: readonly Suite[] = [
     name: 'faults',
     description: 'Process crashes, hangs and clock changes in a cluster',
     packages: [...CLUSTER, 'nbdkit', 'nftables'],
+    memory_mib: 4600,
     vitest: [scenarios('faults')],
   },
   {

@@ -5,6 +5,7 @@ import type { Fault } from '../fault.js';
 import { CLOCKS, FAULTS } from '../faults.js';
 import { DEFAULT_GUEST } from '../guest.js';
 import { lastingFaults } from '../lasting-faults.js';
+import { HANGS } from './hangs.js';
 import { hostFaults } from './hosts.js';
 import { JOURNAL } from './journal.js';
 import { PARTITIONS } from './partitions.js';
@@ -39,6 +40,7 @@ const WITNESS_FAULTS: readonly WitnessFault[] = [
     ...fault,
     holds_ms_max: fault.end ? HOLDS_MS_MAX : 0,
   })),
+  ...HANGS,
   ...THIRD_MACHINE,
   ...PARTITIONS,
 ];

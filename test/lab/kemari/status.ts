@@ -25,6 +25,8 @@ export interface EngineStatus {
   readonly checkpoints: number;
   readonly held_packets: number;
   readonly released_packets: number;
+  readonly data_thread_idle_ms: number;
+  readonly ack_wait_ms: number;
   readonly disks_wait_ms: number;
   readonly disks_refuse: boolean;
   readonly last_error: string | null;

@@ -55,3 +55,8 @@ export async function fenceRequests({ lab }: ProtectedGuest, node: string): Prom
 export async function fencings({ lab }: ProtectedGuest): Promise<number> {
   return (await lab.events()).filter(({ event }) => event === 'off').length;
 }
+
+/** The number of times that a supervisor has ended its hung primary. */
+export async function hangKills(guest: ProtectedGuest): Promise<number> {
+  return (await guest.supervisorLogs()).match(/the engine is lost: .* can take over/g)?.length ?? 0;
+}

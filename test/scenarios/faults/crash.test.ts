@@ -32,7 +32,7 @@ const CRASHES: readonly [string, Kill][] = [
     },
   ],
 ];
-/** The engine detects the hang, kills QEMU and exits. */
+/** The supervisor detects the hang, and kills the engine and QEMU. */
 const HANG: [string, Kill] = [
   'a hung QEMU',
   async (node) => {

@@ -20,7 +20,7 @@ test('without KVM the guest runs under TCG, and the status says why', async () =
   else expect(accel_reason).toMatch(/KVM/);
 });
 
-test('the monitor detects a hung primary engine, and the replica is promoted before any restart', async () => {
+test('after a hang of the primary engine, the replica is promoted before any restart', async () => {
   const primary = await guest.primary();
   const secondary = guest.other(primary);
   const { generation } = await guest.engine(primary);

@@ -1,0 +1,3 @@
+import { hungPrimaryScenarios } from './hung-primary.js';
+
+hungPrimaryScenarios();

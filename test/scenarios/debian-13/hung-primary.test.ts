@@ -1,0 +1,3 @@
+import { hungPrimaryScenarios } from '../busy/hung-primary.js';
+
+hungPrimaryScenarios('trixie');
