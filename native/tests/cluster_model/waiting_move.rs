@@ -3,6 +3,10 @@
 //! The model compares four designs for keeping the guest until its replica is complete. It rests on three rules of
 //! Pacemaker. No transition starts while a demote runs. A node exits without stopping its unmanaged resources. A node whose
 //! shutdown has waited for `shutdown-escalation` exits without stopping anything. Pacemaker later fences such a node.
+//!
+//! `cycle.rs` models the steps of the chosen design in detail.
+
+pub mod cycle;
 
 use stateright::{Model, Property};
 
