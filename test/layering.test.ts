@@ -196,6 +196,7 @@ test('only the listed modules spawn processes', async () => {
     'host/sync-link.ts',
     'host/xen/installation.ts',
     'host/xen/xl.ts',
+    'pacemaker/node-maintenance.ts',
     'pacemaker/tools.ts',
     'selftest/run.ts',
     'state/disk-copies.ts',

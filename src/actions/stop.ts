@@ -31,7 +31,7 @@ import { publishStoppedState } from './offline/publish-state.js';
 /**
  * Stops the resource in any state, because Pacemaker fences the node after a failed stop. Tries the supervisor, then
  * the engine, then SIGKILL. The steps are independent and each has a timeout. Success means that no process remains,
- * unless the stop is deferred.
+ * unless the stop is deferred or postponed.
  */
 export async function stop(given: Environment): Promise<number> {
   const paths = pathsIfStartable(given);
@@ -69,7 +69,7 @@ export async function stopInstance(
   const plan = planStop(budget);
   const node = nodeOf(env).catch(() => undefined);
   try {
-    await stopGracefully(paths, env, plan, began, lacksDemote);
+    if ((await stopGracefully(paths, env, plan, began, lacksDemote)) === 'postponed') return;
   } catch {
     if (!isForced(env))
       await powerOffDirectly(paths, env, began + plan.graceful_until_ms).catch(() => undefined);
@@ -88,10 +88,12 @@ async function stopGracefully(
   plan: StopPlan,
   began: number,
   lacksDemote: boolean,
-): Promise<void> {
+): Promise<'postponed' | 'stopped'> {
   await pingOrRestart(paths, env, plan.restart_ms);
-  if (lacksDemote || typeof (await readProcessRecord(paths)).ahead_since === 'number')
-    await demoteWithoutAction(lacksDemote ? 'stop' : 'early-stop', env, plan.graceful_until_ms / 2);
+  if (lacksDemote || typeof (await readProcessRecord(paths)).ahead_since === 'number') {
+    const occasion = lacksDemote ? 'stop' : 'early-stop';
+    if (await demoteWithoutAction(occasion, env, plan.graceful_until_ms / 2)) return 'postponed';
+  }
   const left = began + plan.graceful_until_ms - monotonic();
   const shutdown_ms = isForced(env) ? 0 : shutdownTime(plan, left);
   const request = { command: 'stop', shutdown_ms, shutdown_mode: shutdownMode(env) } as const;
@@ -99,6 +101,7 @@ async function stopGracefully(
   const { supervisor } = await readProcessRecord(paths);
   if (supervisor)
     await awaitExit([supervisor], Math.min(limits.status_ms, began + plan.kill_at_ms - monotonic()));
+  return 'stopped';
 }
 
 /** Restarts a dead or hung supervisor for the graceful stop. Tolerates the delays of a busy host. */

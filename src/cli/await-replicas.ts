@@ -10,9 +10,8 @@ import { writeAll } from '../common/write-all.js';
 import { withEngine } from '../engine/client.js';
 import { runsGuest, type EngineState } from '../engine/messages.js';
 import { localResources } from '../monitoring/local-instance.js';
-import { postponementOf } from '../pacemaker/postponement.js';
+import { maintenanceLease } from '../pacemaker/node-maintenance.js';
 import { simulate, type Simulation } from '../pacemaker/simulate.js';
-import { cibConfiguration } from '../pacemaker/tools.js';
 import { readLaunch } from '../state/launch.js';
 import { askSupervisor } from '../supervisor/client/client.js';
 
@@ -108,14 +107,12 @@ async function readWaits(env: Environment): Promise<ReadonlyMap<string, Wait>> {
   if (guests.length === 0) return new Map();
   try {
     // A postponement that ends or begins during the simulation must not look like the administrator's maintenance.
-    const before = await cibConfiguration();
+    const isPostponed = ({ resource }: LocalGuest) => maintenanceLease(pathsOf(resource, env)) === 'active';
+    const before = guests.filter(isPostponed);
     const next = await simulate(limits.cluster_tool_max_ms);
-    const cibs = [before, await cibConfiguration()];
-    const isPostponed = ({ resource }: LocalGuest) =>
-      cibs.some((cib) => postponementOf(cib, resource) === 'active');
-    const waits = guests.map(
-      (one) => [one.resource, isPostponed(one) ? 'postponed' : decideWait(one, next)] as const,
-    );
+    const waitOfGuest = (one: LocalGuest): Wait =>
+      before.includes(one) || isPostponed(one) ? 'postponed' : decideWait(one, next);
+    const waits = guests.map((one) => [one.resource, waitOfGuest(one)] as const);
     return new Map(waits.filter(([, wait]) => wait !== undefined));
   } catch (error) {
     say(`failed to check for replicas: ${messageOf(error)}`);

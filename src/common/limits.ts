@@ -191,12 +191,22 @@ export const limits = {
   replica_request_ms: 60_000,
   /** With protect=false: how often a secondary checks whether the primary has closed the link. */
   link_poll_ms: 100,
-  /** The share of its remaining time for which a demote waits for a sync, its poll interval, and when a postponement expires. */
+  /** The share of its remaining time for which a demote waits for a sync, and its poll interval. */
   postpone_after_share: 0.75,
-  postpone_poll_ms: 2_000,
+  postpone_poll_ms: 1_000,
+  /** How long such a demote holds other actions up for a short sync, and for the failover of another VM to its node. */
+  postpone_grace_ms: 4_000,
+  postpone_failover_ms: 10_000,
+  /** Outlasts the way of a signal to pacemakerd into the CIB. */
+  postpone_recheck_ms: 2_000,
+  /** The interval of a postponement's steps, and its limit if Pacemaker never becomes idle. */
+  postpone_step_ms: 500,
   postpone_ms: 300_000,
-  /** How long such a demote waits for an interrupted sync to begin again. */
-  postpone_reconnect_ms: 30_000,
+  /** A demote within this time after a postponement continues its wait. */
+  postpone_repeat_ms: 60_000,
+  /** The maintenance of a postponement ends this long after the supervisor's last step. It must outlast a slow step. */
+  maintenance_lease_ms: 60_000,
+  maintenance_release_tries: 30,
   /** After guest disk I/O has stalled this long, the primary sends no outdate request. */
   disk_stall_ms: 1_000,
   /** A write of state.json that takes longer counts as failed until it is done. */

@@ -20,11 +20,14 @@ export interface ScheduledSteps {
 /** These actions of a VM and of its clone end the old guest or prepare another instance. */
 const RECOVERY = ['demote', 'demoted', 'stop', 'stopped', 'start', 'running'];
 
-const isFencing = (action: GraphAction | undefined): action is GraphAction =>
+export const isFencing = (action: GraphAction | undefined): action is GraphAction =>
   action?.kind === 'cluster' && action.operation === 'stonith' && action.meta('stonith_action') !== 'on';
 
+export const isProbe = (action: GraphAction): boolean =>
+  action.operation === 'monitor' && !Number(action.meta('interval'));
+
 /** The actions that must complete before `last`. The search does not continue past an action that `isEnd` selects. */
-function actionsBefore(
+export function actionsBefore(
   last: GraphAction,
   isEnd: (action: GraphAction) => boolean = () => false,
 ): (GraphAction | undefined)[] {
@@ -115,33 +118,9 @@ export function decideKeptInstance(
   { resource, node }: Omit<Instance, 'clone'>,
 ): 'wait' | 'probe' | 'found' {
   const local = next.actions.filter((one) => one.kind === 'resource' && one.node === node);
-  const isProbe = (one: GraphAction): boolean => one.operation === 'monitor' && !Number(one.meta('interval'));
   if (local.some((one) => one.resource === resource && (isProbe(one) || one.operation === 'stop')))
     return 'wait';
   if (!localAction(next, { resource, node }, 'start'))
     return next.nodesOf(resource).includes(node) ? 'found' : 'probe';
   return local.some(({ operation }) => ['stop', 'demote'].includes(operation)) ? 'probe' : 'wait';
-}
-
-/**
- * What a demote that waits for a sync does next.
- * @param next the transition that would follow the demote
- */
-export function decideWaitingDemote(
-  next: Simulation,
-  { resource, node }: Omit<Instance, 'clone'>,
-): 'demote' | 'wait' | 'postpone' {
-  const own = next.outcome.nodes.find(({ name }) => name === node);
-  const does = (operation: string, where: string) => localAction(next, { resource, node: where }, operation);
-  // A node that shuts down in maintenance would leave its guest behind.
-  if (own?.shutdown) return 'demote';
-  // The move has been taken back, or the postponement of another VM waits for this action to end.
-  if ((does('promote', node) && !does('stop', node)) || own?.maintenance) return 'postpone';
-  const others = next.nodesOf(resource).filter((one) => one !== node);
-  if (others.length === 0) return 'demote';
-  // The maintenance would keep the replica of another VM from resuming here.
-  if (next.actions.some((one) => one.operation === 'promote' && one.node === node)) return 'wait';
-  // Neither the restart of the target nor the shutdown or the fencing of another node can wait for the sync.
-  const isNodeWaiting = next.actions.some((one) => one.operation === 'do_shutdown' || isFencing(one));
-  return isNodeWaiting || others.some((one) => does('stop', one)) ? 'postpone' : 'wait';
 }

@@ -49,10 +49,6 @@ function clusterNodes(nodes: Element): Element[] {
   return descendants(nodes, 'node').filter(({ attributes }) => attributes.get('type') !== 'remote');
 }
 
-export function nodeElement(cib: Element, name: string): Element | undefined {
-  return clusterNodes(cib).find(({ attributes }) => attributes.get('uname') === name);
-}
-
 /** Whether the status section lists the node as a Pacemaker Remote or guest node. */
 export function isRemoteNode(cib: Element, name: string): boolean {
   return descendants(cib, 'node_state').some(

@@ -4,6 +4,9 @@ import { lookUpDc, tool } from './tools.js';
 /** The controller state when no transition is pending. */
 export const IDLE = 'S_IDLE';
 
+/** The controller state while it completes the join of a node. */
+export const JOINING = 'S_FINALIZE_JOIN';
+
 /**
  * Returns the DC's controller state, or undefined if no DC answers. The text around the state differs between Pacemaker
  * 1.1, 2 and 3.

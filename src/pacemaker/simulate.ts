@@ -4,7 +4,7 @@ import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { attributeName } from '../common/node-attributes.js';
 import { descendants } from '../common/xml.js';
-import { parseCib } from './cib.js';
+import { isYes, parseCib } from './cib.js';
 import { readClusterStatus, type ClusterStatus } from './cluster-status.js';
 import { parseScore } from './resource-settings.js';
 import { tool } from './tools.js';
@@ -43,7 +43,8 @@ async function runScheduler(mode: readonly string[], timeout_ms: number, assumed
     const text = await run(source, ...mode, '--output-as=xml', '--save-graph', `${directory}/graph`);
     const output = parseCib(text, 'crm_simulate');
     const graph = parseCib(await readFile(`${directory}/graph`, 'utf8'), 'crm_simulate');
-    return { output, graph: readGraph(graph) };
+    const [, quorum] = /have-quorum="(\w+)"/.exec(await readFile(`${directory}/cib`, 'utf8')) ?? [];
+    return { output, graph: readGraph(graph), quorate: isYes(quorum) };
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
@@ -84,17 +85,14 @@ export function withBannedScore(cib: string, resource: string, node: string): st
 
 /** The next transition and its result. */
 export async function simulate(timeout_ms: number, assumed?: string, file?: string): Promise<Simulation> {
-  const { output, graph } = await runScheduler(
-    ['--simulate'],
-    timeout_ms,
-    assumed,
-    file === undefined ? undefined : { file },
-  );
+  const mode = ['--simulate', '--show-failcounts'];
+  const input = file === undefined ? undefined : { file };
+  const { output, graph, quorate } = await runScheduler(mode, timeout_ms, assumed, input);
   const outcome = readClusterStatus({ ...output, children: descendants(output, 'revised_cluster_status') });
   if (outcome.nodes.length === 0) throw new AgentError('protocol', 'crm_simulate has reported no result');
   return {
     ...graph,
-    outcome,
+    outcome: { ...outcome, quorate },
     nodesOf: (resource) =>
       outcome.instances.filter((one) => isInstance(one.resource, resource)).map(({ node }) => node),
   };

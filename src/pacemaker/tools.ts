@@ -222,13 +222,23 @@ export async function requireAttributeQueries(): Promise<void> {
   });
 }
 
-async function queryAttrd(which: readonly string[]): Promise<ReadonlyMap<string, string>> {
+/** Like `queryAttribute`, but a failed query differs from a missing attribute. @throws AgentError if attrd does not answer */
+export async function requireAttribute(name: string, node: string): Promise<string | undefined> {
   try {
-    const output = await tool('attrd_updater', [...which, '-Q', '--output-as=xml']);
-    return readAttributes(parseCib(output, 'attrd_updater'));
-  } catch {
-    return new Map();
+    return (await askAttrd(['-n', name, '-N', node])).get(node);
+  } catch (error) {
+    if (error instanceof NoAttributeError) return undefined;
+    throw error;
   }
+}
+
+async function askAttrd(which: readonly string[]): Promise<ReadonlyMap<string, string>> {
+  const output = await tool('attrd_updater', [...which, '-Q', '--output-as=xml']);
+  return readAttributes(parseCib(output, 'attrd_updater'));
+}
+
+function queryAttrd(which: readonly string[]): Promise<ReadonlyMap<string, string>> {
+  return askAttrd(which).catch(() => new Map<string, never>());
 }
 
 /** Parses `attrd_updater --query --output-as=xml` (Pacemaker 2.1.3 and later) into values by node. */

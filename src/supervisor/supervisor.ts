@@ -119,11 +119,7 @@ export class Supervisor {
         store.update({ pending: changes.length === 0 ? null : JSON.stringify(changes) });
       },
       cib_file: () => watchCibFile(parts),
-      cib_settings: async () => {
-        const cib = await cibConfiguration();
-        this.#demoter.adoptPostponement(cib);
-        await checkCibSettings(parts, cib);
-      },
+      cib_settings: async () => checkCibSettings(parts, await cibConfiguration()),
       degraded: () => deleteRecoveredEntries(launch.resource, RECOVERABLE_REASONS),
     });
   }
@@ -149,8 +145,8 @@ export class Supervisor {
         return { promoted: await this.#promoter.promote(request.timeout_ms) };
       case 'demote': {
         const { timeout_ms, shutdown_ms, shutdown_mode: mode = 'acpi' } = request;
-        await this.#demoter.demote({ mode, shutdown: now + shutdown_ms, end: now + timeout_ms });
-        break;
+        const plan = { mode, shutdown: now + shutdown_ms, end: now + timeout_ms };
+        return { postponed: (await this.#demoter.demote(plan)) === 'postponed' };
       }
       case 'stop':
         // The stop replaces the phase that tells of a failure.

@@ -98,6 +98,12 @@ export const internalCommands: readonly Command[] = [
     run: async (env) => (await import('../../actions/stop.js')).finishStop(env),
   },
   {
+    name: 'expire-maintenance',
+    summary: 'End the maintenance of a postponed demote, if the supervisor does not',
+    kind: 'internal',
+    run: async (env) => (await import('../../actions/postponement.js')).expireMaintenance(env),
+  },
+  {
     name: 'await-replicas',
     summary: 'Wait until the local guests have replicas, before systemd stops Pacemaker',
     kind: 'internal',

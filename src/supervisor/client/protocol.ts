@@ -15,7 +15,7 @@ export const supervisorRequest = v.variant('command', [
   /** `probe`: Pacemaker may have restarted and lost this node's attributes. */
   v.strictObject({ ...envelope, command: v.literal('status'), probe: v.optional(v.boolean()) }),
   v.strictObject({ ...envelope, command: v.literal('promote'), timeout_ms: timeout }),
-  /** `shutdown_ms`: the graceful shutdown timeout for an unhealthy guest. */
+  /** `shutdown_ms`: the graceful shutdown timeout for an unhealthy guest. Returns whether the demote is `postponed`. */
   v.strictObject({
     ...envelope,
     command: v.literal('demote'),

@@ -4,7 +4,6 @@ import { monotonic } from '../../common/clock.js';
 import type { Element } from '../../common/xml.js';
 import { parseConstraint } from '../../pacemaker/fencing-constraint.js';
 import { canOutweighSoleCopy, hasPromotedConstraint } from '../../pacemaker/hazards.js';
-import { endPostponement, postponementOf } from '../../pacemaker/postponement.js';
 import { completeSettings } from '../../pacemaker/production-settings.js';
 import { readResourceSettings } from '../../pacemaker/resource-settings.js';
 import { vmResources } from '../../pacemaker/resources.js';
@@ -46,7 +45,6 @@ export async function checkCibSettings(parts: SupervisorParts, cib: Element): Pr
     restoreSettings(),
     restoreConstraint(parts, cib, vm.clone),
     restorePrimitive(parts, cib),
-    postponementOf(cib, vm.id) === 'expired' ? endPostponement(vm.id) : undefined,
   ]);
   for (const result of results) if (result.status === 'rejected') throw result.reason;
 }

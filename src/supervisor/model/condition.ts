@@ -51,7 +51,7 @@ const TURNED_OFF: Problem = {
 };
 
 const MOVE_WAITS: Problem = {
-  reason: 'the guest waits for its replica before it moves, and the actions of other resources wait with it',
+  reason: 'the guest waits for its replica before it moves',
   cause: { code: 'move-waits' },
 };
 

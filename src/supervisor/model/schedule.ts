@@ -80,7 +80,7 @@ export const SCHEDULE = {
     after(observation?.resumed_at, last, limits.unpromoted_check_ms),
   ),
   postponed: ({ move_wait, operations }, last) =>
-    move_wait === 'postponed' && operations.length === 0 ? last.ended_at + limits.tick_ms : Infinity,
+    move_wait === 'postponed' && operations.length === 0 ? last.ended_at + limits.postpone_step_ms : Infinity,
   boot: (model, last) =>
     isActive(model) ? after(model.boot_wait?.at, last, limits.boot_check_ms) : Infinity,
   announce: ({ unfenced }, last) => after(unfenced?.at, last, limits.announce_ms),

@@ -2,7 +2,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from '../../common/clock.js';
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
-import type { Element } from '../../common/xml.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { forgetDegraded } from '../../pacemaker/workarounds/degraded-monitors.js';
 import { parseNodeState } from '../../state/attribute.js';
@@ -40,7 +39,7 @@ export class Demoter {
     this.#settings = settings;
   }
 
-  demote(until: DemotePlan): Promise<void> {
+  demote(until: DemotePlan): Promise<'postponed' | undefined> {
     const { store } = this.#parts;
     const [leave, end] = [store.begin('demote'), store.begin('end-demote')];
     store.watchFencing();
@@ -80,22 +79,17 @@ export class Demoter {
     await this.#demoteWithoutAction(outcome === 'pause');
   }
 
-  /** See {@link PostponedDemote.adopt}. */
-  adoptPostponement(cib: Element): void {
-    this.#postponed.adopt(cib);
-  }
-
   /** See `postponed-demote.ts`. */
   async continuePostponement(): Promise<void> {
     if (await this.#postponed.step()) await this.#demoteWithoutAction(false);
   }
 
-  #demoteWithoutAction(is_final: boolean): Promise<void> {
+  async #demoteWithoutAction(is_final: boolean): Promise<void> {
     const end = monotonic() + limits.omitted_demote_ms;
-    return this.demote({ mode: 'acpi', shutdown: end - limits.end_guest_reserve_ms, end, is_final });
+    await this.demote({ mode: 'acpi', shutdown: end - limits.end_guest_reserve_ms, end, is_final });
   }
 
-  async #demote(until: Demotion): Promise<void> {
+  async #demote(until: Demotion): Promise<'postponed' | undefined> {
     forgetDegraded(this.#parts.paths.run_dir);
     await this.#state.endEarlyResume();
     const { session } = this.#state.local;
@@ -113,7 +107,7 @@ export class Demoter {
     }
     if (engine.role === 'primary') {
       const result = await this.#demoteUnlessDisksHang(session, engine, until);
-      if (result === 'postponed') return;
+      if (result === 'postponed') return result;
       if (result !== undefined) {
         const reason = `the guest's disks are unresponsive: killed the guest to fail over to ${result.failoverNode}`;
         await this.#state.killGuest(new AgentError('engine-failed', reason));
@@ -121,6 +115,7 @@ export class Demoter {
       }
     }
     await this.#endDemotion(engine.role);
+    return undefined;
   }
 
   async #endDemotion(had: EngineStatus['role']): Promise<void> {

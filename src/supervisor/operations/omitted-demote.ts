@@ -9,6 +9,7 @@ import { withEngine } from '../../engine/client.js';
 import { localAction, scheduledDemotion } from '../../fencing/scheduled-steps.js';
 import { viewCluster } from '../../pacemaker/cluster-view.js';
 import { clusterView } from '../../pacemaker/dc-query.js';
+import { maintenanceLease } from '../../pacemaker/node-maintenance.js';
 import { pendingActions } from '../../pacemaker/pending-actions.js';
 import { controllerState, IDLE } from '../../pacemaker/report-failure.js';
 import { nextTransition, simulate } from '../../pacemaker/simulate.js';
@@ -27,6 +28,8 @@ export async function isDemoteDue(
   query_ms: number,
 ): Promise<boolean> {
   if (occasion === 'deferred-stop') return true;
+  // The stop follows a postponed demote, so it is postponed too.
+  if (occasion === 'stop' && maintenanceLease(paths) !== undefined) return true;
   const { resource } = paths;
   const { state, peer } = await withEngine(paths.engine_socket, (engine) => engine.status());
   // An unprotected or unmanaged guest keeps running.

@@ -4,6 +4,7 @@ import { bounded } from '../../common/bounded.js';
 import { monotonic } from '../../common/clock.js';
 import { systemCodeOf } from '../../common/error.js';
 import { wantsPreference, withdrawPreference } from '../../pacemaker/device-preference.js';
+import { maintenanceLease, releaseMaintenance } from '../../pacemaker/node-maintenance.js';
 import { deleteAttribute } from '../../pacemaker/tools.js';
 import { limits } from '../../common/limits.js';
 import type { ResourcePaths } from '../../common/paths.js';
@@ -55,6 +56,11 @@ export async function killAll(
   if (writes_late === true) throw lateWritesError(paths.resource);
   if (wantsPreference(paths.run_dir))
     await bounded('removing the heuristic', withdrawPreference(paths.run_dir), limits.cluster_tool_ms).catch(
+      () => undefined,
+    );
+  // After a failure, `kemari expire-maintenance` tries again.
+  if (node !== undefined && maintenanceLease(paths) !== undefined)
+    await bounded('ending the maintenance', releaseMaintenance(paths, node), limits.cluster_tool_ms).catch(
       () => undefined,
     );
   try {

@@ -32,7 +32,11 @@ export interface EngineStatus {
   readonly last_error: string | null;
   readonly pause_us: { readonly p50: number; readonly p99: number; readonly max: number } | null;
   readonly sync_progress: { readonly percent: number } | null;
-  readonly tuning: { readonly sync_mode: string; readonly freeze_timeout_ms: number };
+  readonly tuning: {
+    readonly sync_mode: string;
+    readonly freeze_timeout_ms: number;
+    readonly resync_mib_per_s: number;
+  };
   readonly compare?: { readonly active: boolean; readonly fallback: string | null };
   readonly follower?: string;
   readonly scrub?: { readonly compared_pages: number; readonly commanded: boolean };

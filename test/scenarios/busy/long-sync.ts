@@ -7,19 +7,28 @@ import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 export const POLL = { timeout: 60_000, interval: 250 };
 /** Exists on a node while the storage runs there. */
 export const STORAGE_STATE = '/run/fs.state';
-const SLOW_LINK = `tc qdisc add dev ${INTERFACES.sync} root tbf rate 1mbit burst 16kb latency 400ms`;
+/** Exists on a node while a VM there has postponed its demote. */
+export const LEASES = '/run/kemari/.maintenance';
+/** Returns as soon as the CIB has a maintenance of Kemari's spelling. */
+export const AWAIT_MAINTENANCE = `until cibadmin --query --xpath "//nvpair[@name='maintenance'][starts-with(@value,'y')]" >/dev/null 2>&1; do sleep 0.2; done`;
+export const SLOW_LINK = `tc qdisc add dev ${INTERFACES.sync} root tbf rate 1mbit burst 16kb latency 400ms`;
 
 export function shell({ lab }: ProtectedGuest, node: string, line: string): Promise<string> {
   return lab.node(node).run(['bash', '-ec', line], { timeout_ms: 120_000 });
 }
 
-/** A VM with the manual's order after a storage clone. The short timeout of the demote stands for a large guest. */
-export async function guestOnStorage(options: LabOptions): Promise<ProtectedGuest> {
-  const guest = await ProtectedGuest.hosts(options);
+/** Creates the VM with the manual's order after a storage clone. */
+export async function withStorage(guest: ProtectedGuest): Promise<void> {
   await shell(guest, 'n1', `pcs resource create fs ocf:pacemaker:Dummy state=${STORAGE_STATE} clone`);
   await guest.create({ memory_mib: 128 });
-  await shell(guest, 'n1', `pcs resource update ${RESOURCE} op demote timeout=24s`);
   await shell(guest, 'n1', `pcs constraint order fs-clone then ${RESOURCE}-clone`);
+}
+
+/** The short timeout of the demote stands for a large guest. */
+export async function guestOnStorage(options: LabOptions): Promise<ProtectedGuest> {
+  const guest = await ProtectedGuest.hosts(options);
+  await withStorage(guest);
+  await shell(guest, 'n1', `pcs resource update ${RESOURCE} op demote timeout=24s`);
   return guest;
 }
 
@@ -39,7 +48,7 @@ export async function finishSync(guest: ProtectedGuest, primary: string): Promis
 
 /** Returns as soon as the CIB has a postponement. */
 export async function postponement(guest: ProtectedGuest, primary: string): Promise<void> {
-  await shell(guest, primary, 'until cibadmin --query | grep -q kemari-postpone; do sleep 0.2; done');
+  await shell(guest, primary, AWAIT_MAINTENANCE);
 }
 
 /** The storage and the engine, as far as they run on the node. */
@@ -50,6 +59,8 @@ export async function runningOn(guest: ProtectedGuest, node: string): Promise<st
 
 /** Waits until the CIB has neither a postponement nor a failed action. */
 export async function expectCleanCib(guest: ProtectedGuest, node: string): Promise<void> {
-  await expect.poll(() => shell(guest, node, 'cibadmin --query'), POLL).not.toContain('kemari-postpone');
+  await expect
+    .poll(() => shell(guest, node, 'cibadmin --query'), POLL)
+    .not.toContain('"maintenance" value="y"');
   await expect.poll(() => shell(guest, node, 'crm_mon -1'), POLL).not.toContain('Failed');
 }

@@ -1,43 +1,59 @@
-// The steps of a supervisor that finds a postponement in the CIB.
+// The steps of a supervisor that finds the lease of a postponement.
 import { pino } from 'pino';
 import { expect, test, vi } from 'vitest';
 import { clusterView } from '../../../src/pacemaker/dc-query.js';
+import {
+  holdMaintenance,
+  maintenanceLease,
+  releaseMaintenance,
+} from '../../../src/pacemaker/node-maintenance.js';
 import { pendingActions } from '../../../src/pacemaker/pending-actions.js';
-import { endPostponement, postponementOf } from '../../../src/pacemaker/postponement.js';
 import { controllerState, IDLE, requestProbe } from '../../../src/pacemaker/report-failure.js';
 import { PostponedDemote } from '../../../src/supervisor/operations/postponed-demote.js';
 
 vi.mock('../../../src/pacemaker/dc-query.js');
+vi.mock('../../../src/pacemaker/node-maintenance.js');
 vi.mock('../../../src/pacemaker/pending-actions.js');
-vi.mock('../../../src/pacemaker/postponement.js');
 vi.mock('../../../src/pacemaker/report-failure.js');
-vi.mock('../../../src/pacemaker/tools.js');
 
-const PROMOTE = { resource: 'vm1', operation: 'promote', node: 'n2' };
+const PENDING = {
+  idle: [],
+  busy: [],
+  promoting: [{ resource: 'vm1', operation: 'promote', node: 'n2' }],
+};
 
 test.for([
-  ['syncing', 'unpromoted', 'idle', 'probe'],
-  ['syncing', 'unknown', 'idle', 'wait'],
-  ['syncing', 'promoted', 'busy', 'wait'],
-  ['syncing', 'promoted', 'idle', 'end'],
+  ['syncing', 'unpromoted', 'idle', 'hold,probe'],
+  ['syncing', 'stopped', 'idle', 'hold,probe'],
+  ['syncing', 'unclear', 'idle', 'hold,probe'],
+  ['syncing', 'unknown', 'idle', 'hold'],
+  ['syncing', 'promoted', 'busy', 'hold'],
+  ['syncing', 'promoted', 'idle', 'hold,end'],
   ['protected', 'unpromoted', 'promoting', 'demote'],
-  ['parked', 'unpromoted', 'idle', 'end'],
+  ['parked', 'unpromoted', 'idle', 'hold,end'],
+  ['in-sync', 'stopped', 'idle', 'hold,probe'],
+  ['ended', 'unpromoted', 'busy', 'end'],
 ] as const)(
-  'with a %s guest, the role %s and a Pacemaker that is %s, the step is: %s',
+  'with the state %s, the role %s and a Pacemaker that is %s, the step is: %s',
   async ([state, role, pacemaker, expected]) => {
     vi.resetAllMocks();
-    vi.mocked(postponementOf).mockReturnValue('active');
-    vi.mocked(pendingActions).mockResolvedValue(pacemaker === 'promoting' ? [PROMOTE] : []);
+    vi.mocked(maintenanceLease).mockReturnValue('active');
+    vi.mocked(pendingActions).mockResolvedValue(PENDING[pacemaker]);
     vi.mocked(controllerState).mockResolvedValue(pacemaker === 'idle' ? IDLE : 'S_TRANSITION_ENGINE');
     vi.mocked(clusterView).mockResolvedValue({ nodes: new Map([['n1', { role }]]) } as never);
-    const store = { model: { observation: { engine: { state } } }, update: vi.fn() };
-    const parts = { launch: { resource: 'vm1', node: 'n1' }, store, log: pino({ enabled: false }) };
+    const model = { phase: 'running', observation: { engine: { state } } };
+    const store = { model, update: (change: object) => Object.assign(model, change) };
+    const launch = { resource: 'vm1', node: 'n1', peers: ['n2'] };
     const steps = {
-      demote: await new PostponedDemote(parts as never).step(),
+      demote: await new PostponedDemote({ launch, store, log: pino({ enabled: false }) } as never).step(),
+      hold: vi.mocked(holdMaintenance).mock.calls.length > 0,
       probe: vi.mocked(requestProbe).mock.calls.length > 0,
-      end: vi.mocked(endPostponement).mock.calls.length > 0,
+      end: vi.mocked(releaseMaintenance).mock.calls.length > 0,
     };
-    const taken = Object.entries(steps).flatMap(([name, isTaken]) => (isTaken ? [name] : []));
-    expect(taken.join() || 'wait').toBe(expected);
+    expect(
+      Object.entries(steps)
+        .flatMap(([name, isTaken]) => (isTaken ? [name] : []))
+        .join(),
+    ).toBe(expected);
   },
 );

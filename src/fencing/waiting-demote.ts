@@ -1,0 +1,114 @@
+// What a demote that waits for a sync does next. It reads the transition that would follow the demote. Pure.
+import { failuresOf, type FailedOperation } from '../pacemaker/cluster-status.js';
+import { describeAction, type PendingAction } from '../pacemaker/pending-actions.js';
+import type { Simulation } from '../pacemaker/simulate.js';
+import type { GraphAction, TransitionGraph } from '../pacemaker/transition-graph.js';
+import { actionsBefore, isFencing, isProbe, localAction, type Instance } from './scheduled-steps.js';
+
+type LocalInstance = Omit<Instance, 'clone'>;
+
+/** `demote`: give the wait up. `stay`: postpone the demote, because the move has been taken back. */
+export type WaitStep = 'demote' | 'wait' | 'stay' | 'postpone';
+
+/** The descriptions of the actions that wait for the demote. */
+export interface HeldActions {
+  /** These could start at once. */
+  readonly ready: readonly string[];
+  /** These run on other nodes, after the stop of a waiting guest. The maintenance frees some, such as a clone's start. */
+  readonly gated: readonly string[];
+  /** The other VMs that have a ready action. */
+  readonly vms: readonly string[];
+}
+
+export const NO_ACTIONS: HeldActions = { ready: [], gated: [], vms: [] };
+
+export interface WaitEvidence {
+  readonly held: HeldActions;
+  /** The gated actions that the last postponement has not freed. */
+  readonly overdue: readonly string[];
+  /** The nodes for whose return the guest waits if no other node keeps an instance. */
+  readonly targets: readonly string[];
+  /** Pacemaker 3 completes the join of a node only between transitions. */
+  readonly is_joining: boolean;
+  /** The transition of this demote may still be starting other actions. */
+  readonly is_early: boolean;
+  /** The replica of another VM is about to resume on this node. Its supervisor needs no transition for that. */
+  readonly is_failing_over: boolean;
+}
+
+export function heldActions(
+  { actions, outcome }: Simulation,
+  { resource, node }: LocalInstance,
+  pending: readonly PendingAction[],
+): HeldActions {
+  // The maintenance cancels the monitors of this node, so they are due again after each postponement.
+  const isStep = (one: GraphAction | undefined): boolean =>
+    one === undefined ||
+    (one.kind === 'resource' &&
+      !['cancel', 'notify'].includes(one.operation) &&
+      (one.operation !== 'monitor' || one.node !== node || isProbe(one)));
+  const runningAt = (one: GraphAction): string | undefined =>
+    pending.find(
+      (other) => other.resource === one.resource && other.node === one.node && other.operation !== 'monitor',
+    )?.operation;
+  // The running demote of another VM may wait for a sync too.
+  const awaitsSync = (one: GraphAction | undefined): boolean =>
+    one?.kind === 'resource' &&
+    (runningAt(one) === 'demote' ||
+      (one.resource === resource && (one.node === node || one.operation === 'promote')));
+  const ready: GraphAction[] = [];
+  const gated: GraphAction[] = [];
+  for (const one of actions.filter(isStep)) {
+    if (awaitsSync(one) || runningAt(one) !== undefined) continue;
+    const before = actionsBefore(one).filter(isStep);
+    if (before.length === 0) ready.push(one);
+    else if (one.node !== node && before.some(awaitsSync)) gated.push(one);
+  }
+  const describe = (one: GraphAction): string => describeAction({ ...one, node: one.node ?? '' });
+  const isHeld = (id: string): boolean =>
+    id !== resource && ready.some((one) => one.resource === id && one.operation !== 'monitor');
+  const vms = outcome.vms.map(({ id }) => id).filter(isHeld);
+  return { ready: ready.map(describe), gated: gated.map(describe), vms };
+}
+
+/** The other resources that the scheduler promotes on this node. */
+export function otherPromotions({ actions }: TransitionGraph, { resource, node }: LocalInstance): string[] {
+  const isLocalPromote = (one: GraphAction): boolean => one.operation === 'promote' && one.node === node;
+  return actions.flatMap((one) => (isLocalPromote(one) && one.resource !== resource ? [one.resource] : []));
+}
+
+const isOfStart = ({ operation }: FailedOperation): boolean => operation.endsWith('_start_0');
+
+/** A target that is in service but gets no instance shows that the VM must stop everywhere, for example for a ticket. */
+function mayTargetReturn({ outcome }: Simulation, resource: string, targets: readonly string[]): boolean {
+  const isWanted = outcome.vms.some(({ id, disabled }) => id === resource && !disabled);
+  const isAway = outcome.nodes.some(
+    ({ name, online, pending, standby, maintenance, shutdown }) =>
+      targets.includes(name) && (!online || pending || standby || maintenance || shutdown),
+  );
+  // A failed start of its storage also keeps the VM off a node.
+  const failures = [...failuresOf(outcome, resource), ...outcome.failures.filter(isOfStart)];
+  const hasFailed = failures.some(({ node }) => targets.includes(node));
+  return outcome.quorate && isWanted && (isAway || hasFailed);
+}
+
+export function decideWaitingDemote(
+  next: Simulation,
+  { resource, node }: LocalInstance,
+  { held, overdue, targets, is_joining, is_early, is_failing_over }: WaitEvidence,
+): WaitStep {
+  const own = next.outcome.nodes.find(({ name }) => name === node);
+  const does = (operation: string) => localAction(next, { resource, node }, operation) !== undefined;
+  // A node that shuts down in maintenance would leave its guest behind.
+  if (own?.shutdown) return 'demote';
+  if (does('promote') && !does('stop')) return 'stay';
+  // Pacemaker cannot act on this maintenance before the demote has ended.
+  if (own?.maintenance) return 'postpone';
+  const hasTarget = next.nodesOf(resource).some((one) => one !== node);
+  if (!hasTarget && !mayTargetReturn(next, resource, targets)) return 'demote';
+  // The maintenance would keep that replica from resuming.
+  if (is_failing_over) return 'wait';
+  if (next.actions.some((one) => one.operation === 'do_shutdown' || isFencing(one))) return 'postpone';
+  const isHolding = is_joining || held.ready.length > 0 || held.gated.some((one) => !overdue.includes(one));
+  return isHolding && !is_early ? 'postpone' : 'wait';
+}

@@ -1,0 +1,130 @@
+// The wait of a guest for the replica that it needs to move. It lasts across the demotes that `postponed-demote.ts` repeats.
+// Only a sync in progress begins the wait. After that, the guest also waits through the loss of its sync link or its target.
+import { dirname } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { monotonic } from '../../common/clock.js';
+import { messageOf } from '../../common/error.js';
+import { limits } from '../../common/limits.js';
+import { pathsOf } from '../../common/paths.js';
+import { withEngine } from '../../engine/client.js';
+import {
+  decideWaitingDemote,
+  heldActions,
+  NO_ACTIONS,
+  otherPromotions,
+  type HeldActions,
+  type WaitStep,
+} from '../../fencing/waiting-demote.js';
+import { pendingActions } from '../../pacemaker/pending-actions.js';
+import { controllerState, JOINING } from '../../pacemaker/report-failure.js';
+import { simulate } from '../../pacemaker/simulate.js';
+import type { InstanceParts } from '../fencing/instance-parts.js';
+
+interface Decision {
+  readonly step: WaitStep;
+  readonly held: HeldActions;
+}
+
+export class MoveWait {
+  readonly #parts: InstanceParts;
+  /** The node that has received the sync, or all peers if that is unknown. Empty while the guest does not wait. */
+  #targets: readonly string[] = [];
+  /** A later demote begins a new wait. */
+  #repeatsUntil = Infinity;
+  #overdue: readonly string[] = [];
+  #failoverSeenAt: number | undefined;
+
+  constructor(parts: InstanceParts) {
+    this.#parts = parts;
+  }
+
+  /** Continues the wait of an earlier supervisor. */
+  adopt(): void {
+    this.#targets = this.#parts.launch.peers;
+  }
+
+  /** Pacemaker repeats the demote now, unless the move has been taken back meanwhile. */
+  expectRepetition(): void {
+    this.#repeatsUntil = monotonic() + limits.postpone_repeat_ms;
+  }
+
+  forget(): void {
+    this.#targets = [];
+    this.#overdue = [];
+    this.#failoverSeenAt = undefined;
+  }
+
+  /**
+   * Waits until the demote must end, or until the monotonic time `end`.
+   * @returns the actions that the demote has held up, or undefined if the wait is over
+   * @throws AgentError if the engine does not answer
+   */
+  async wait(end: number, query_ms: number): Promise<HeldActions | undefined> {
+    if (monotonic() > this.#repeatsUntil) this.forget();
+    this.#repeatsUntil = Infinity;
+    // A new DC has repeated the demote, or the stop has overtaken the maintenance.
+    if (this.#parts.store.model.move_wait === 'postponed') return NO_ACTIONS;
+    // Most syncs are short, and a postponement makes `pcs node standby --wait` return before the move.
+    const early_ms = this.#targets.length === 0 ? limits.postpone_grace_ms : limits.postpone_poll_ms;
+    const early_until = monotonic() + early_ms;
+    const pause_ms = Math.min(limits.postpone_poll_ms, query_ms);
+    for (;;) {
+      const { step, held } = await this.#decide(query_ms, monotonic() < early_until);
+      if (step === 'demote') return undefined;
+      const isOver = step !== 'wait' || monotonic() + pause_ms >= end;
+      this.#overdue = held.gated.filter((action) => isOver || this.#overdue.includes(action));
+      if (step === 'stay') this.forget();
+      if (isOver) return held;
+      await sleep(pause_ms);
+    }
+  }
+
+  /** The second check of a postponement. @throws AgentError if the engine does not answer */
+  async isStillWaiting(query_ms: number): Promise<boolean> {
+    return (await this.#decide(query_ms, true)).step !== 'demote';
+  }
+
+  /** A scheduler that does not answer is no reason to end the guest. */
+  async #decide(timeout_ms: number, is_early: boolean): Promise<Decision> {
+    const { launch, store, log } = this.#parts;
+    const { state, peer } = await this.#parts.state.requireSession().status();
+    const targets = this.#targets;
+    const isPostponed = store.model.move_wait === 'postponed';
+    const isInterrupted = (state === 'solo' || state === 'frozen') && (targets.length > 0 || isPostponed);
+    if ((state !== 'syncing' && !isInterrupted) || store.isIn('stop'))
+      return { step: 'demote', held: NO_ACTIONS };
+    store.update({ move_wait: store.model.move_wait ?? 'in-demote' });
+    if (state === 'syncing' && !isPostponed) this.#targets = peer.node === null ? launch.peers : [peer.node];
+    try {
+      const [next, pending] = await Promise.all([
+        simulate(timeout_ms, `${launch.resource}_demote_0@${launch.node}`),
+        pendingActions(),
+      ]);
+      const held = heldActions(next, launch, pending);
+      // A node that runs only Corosync is pending too.
+      const is_joining =
+        next.outcome.nodes.some((node) => node.pending) && (await controllerState()) === JOINING;
+      const is_failing_over = await this.#awaitsFailover(otherPromotions(next, launch));
+      const evidence = { held, overdue: this.#overdue, targets, is_joining, is_early, is_failing_over };
+      return { step: decideWaitingDemote(next, launch, evidence), held };
+    } catch (error) {
+      log.warn(`failed to ask the scheduler whether the guest must still move: ${messageOf(error)}`);
+      return { step: 'wait', held: NO_ACTIONS };
+    }
+  }
+
+  /** Whether one of the VMs has a replica here that has lost its primary. Such a failover gets a limited time. */
+  async #awaitsFailover(resources: readonly string[]): Promise<boolean> {
+    const env = { KEMARI_RUN_DIR: dirname(this.#parts.paths.run_dir) };
+    const hasLostPrimary = async (resource: string): Promise<boolean> => {
+      const { state, peer } = await withEngine(pathsOf(resource, env).engine_socket, (engine) =>
+        engine.status(),
+      );
+      return state === 'in-sync' && (!peer.connected || peer.silent);
+    };
+    // Other promotable resources have no engine.
+    const results = await Promise.all(resources.map((one) => hasLostPrimary(one).catch(() => false)));
+    this.#failoverSeenAt = results.includes(true) ? (this.#failoverSeenAt ?? monotonic()) : undefined;
+    return monotonic() < (this.#failoverSeenAt ?? -Infinity) + limits.postpone_failover_ms;
+  }
+}

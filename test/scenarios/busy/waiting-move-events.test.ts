@@ -1,0 +1,3 @@
+import { waitingMoveEvents } from './waiting-move-events.js';
+
+waitingMoveEvents();

@@ -1,0 +1,3 @@
+import { waitingMoveEvents } from '../busy/waiting-move-events.js';
+
+waitingMoveEvents('trixie');
