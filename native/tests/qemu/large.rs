@@ -84,10 +84,23 @@ impl TrackedGuest {
     }
 }
 
+/// The kernel takes seconds to free the RAM of the previous test's guests.
+fn settled_available_mib(needed_mib: u64) -> u64 {
+    let mut available = available_mib();
+    while available < needed_mib {
+        thread::sleep(Duration::from_secs(5));
+        let before = std::mem::replace(&mut available, available_mib());
+        if available <= before {
+            break;
+        }
+    }
+    available
+}
+
 /// Runs `test` while no other guest runs, or skips it if the host has too little memory.
 fn with_memory(needed_mib: u64, test: impl FnOnce(&Lab) + Send) {
     alone_in_guest_lab(|lab| {
-        let available = available_mib();
+        let available = settled_available_mib(needed_mib);
         if available < needed_mib {
             skip(&format!(
                 "needs {needed_mib} MiB of memory, but only {available} MiB are available"
