@@ -151,7 +151,7 @@ fn check_pause_reports(test: &mut TestGuest, results: &mut Results) -> Outcome {
         // KVM delivers the report of an earlier pause when the vCPU runs.
         let has_run = |test: &mut TestGuest| {
             test.exchange(Load::Reading)?;
-            wait::rounds("the guest", || Ok(test.status()), |_| Check::Interrupts)?;
+            wait::rounds("the guest", || Ok(test.status()), wait::check_of)?;
             test.exchange(Load::Idle)
         };
         has_run(test)?;

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::fault::Fault;
 use super::results::{Blame, Check, Outcome, Results};
 use super::test_guest::TestGuest;
-use super::wait::GUEST_TIMEOUT;
+use super::wait::{GUEST_TIMEOUT, check_of};
 use super::{kvm_state, ram, wait};
 use crate::disk::OtherHolders;
 use crate::guest::accel::Accel;
@@ -164,9 +164,8 @@ fn take_series(
     is_kvm: bool,
     results: &mut Results,
 ) -> Outcome<Vec<Checkpoint>> {
-    let blame = |lost| blame_interrupt(lost, false);
     test.exchange(Load::Reading)?;
-    wait::rounds("the booted guest", || Ok(test.status()), blame)?;
+    wait::rounds("the booted guest", || Ok(test.status()), check_of)?;
     let vcpus = (test.guest.monitor.execute("query-cpus-fast", &Value::Null)).blame(Check::Qmp)?;
     if is_kvm {
         delay_write_backs(test, &vcpus[2])?;
@@ -214,7 +213,7 @@ fn take_series(
         });
     }
     drop(starved);
-    wait::rounds("the running guest", || Ok(test.status()), blame)?;
+    wait::rounds("the running guest", || Ok(test.status()), check_of)?;
     Ok(series)
 }
 
@@ -233,8 +232,7 @@ fn delay_write_backs(test: &mut TestGuest, vcpu: &Value) -> Outcome {
         })?;
         await_init(test)?;
         drop(starved);
-        let blame = |lost| blame_interrupt(lost, false);
-        wait::rounds("the resumed guest", || Ok(test.status()), blame)?;
+        wait::rounds("the resumed guest", || Ok(test.status()), check_of)?;
     }
     Ok(())
 }
@@ -255,15 +253,6 @@ fn starve(vcpu: &Value, at_request: Option<u32>) -> io::Result<Starved> {
         serde_json::from_value(vcpu["thread-id"].clone())?,
         at_request,
     )
-}
-
-/// The check that explains the `lost` interrupt best.
-fn blame_interrupt(lost: usize, may_repeat_vcpu: bool) -> Check {
-    match lost {
-        _ if may_repeat_vcpu => Check::VcpuState,
-        INIT => Check::InitSignal,
-        _ => Check::Interrupts,
-    }
 }
 
 /// `test` waits for the device state, and has the RAM of the checkpoint.
@@ -287,7 +276,13 @@ fn load_and_run(
     let status = wait::rounds(
         &format!("the guest of checkpoint {number}"),
         || Ok(test.status()),
-        |lost| blame_interrupt(lost, checkpoint.may_repeat_vcpu),
+        |lost| {
+            if checkpoint.may_repeat_vcpu {
+                Check::VcpuState
+            } else {
+                check_of(lost)
+            }
+        },
     )?;
     if is_kvm {
         let khz = test.guest.cpu().map_or(0, |cpu| cpu.properties().tsc_khz);

@@ -69,6 +69,15 @@ pub(super) fn rounds(
     Err(blame(lost).failure(format!("{subject} waits for its {name} interrupt")))
 }
 
+/// The check that explains the `lost` interrupt best. Any earlier pause may have lost it.
+pub(super) fn check_of(lost: usize) -> Check {
+    if lost == INIT {
+        Check::InitSignal
+    } else {
+        Check::Interrupts
+    }
+}
+
 /// The interrupt that a stalled guest waits for. It sleeps on its APIC timer during every other wait.
 fn awaited_interrupt(before: &Status, after: &Status) -> usize {
     let has_arrived = |interrupt: usize| before.handled[interrupt] != after.handled[interrupt];
