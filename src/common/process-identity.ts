@@ -17,8 +17,8 @@ export interface Thread {
   readonly name: string;
   /** Field 3 of /proc/PID/stat, such as `R`. */
   readonly state: string;
-  /** The CPU time so far. */
-  readonly cpu_ticks: number;
+  /** The CPU time so far in user mode or in a guest. */
+  readonly user_ticks: number;
 }
 
 interface Stat extends Omit<Thread, 'id'> {
@@ -40,7 +40,7 @@ function readStat(pid: number | string): Stat | undefined {
   return {
     name: text.slice(text.indexOf('(') + 1, text.lastIndexOf(')')),
     state,
-    cpu_ticks: Number(fields[11]) + Number(fields[12]),
+    user_ticks: Number(fields[11]),
     flags: Number(fields[6]),
     start_time: Number(fields[19]),
     threads: Number(fields[17]),

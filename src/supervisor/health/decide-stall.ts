@@ -35,12 +35,14 @@ const RUNNABLE = 'R';
 const BLOCKED = 'D';
 
 /**
- * Whether one of the threads may still end the stall by itself. A vCPU that gets CPU time cannot: it would have obeyed a request to
- * stop.
+ * Whether one of the threads may still end the stall by itself. A vCPU that runs the guest cannot: it would have obeyed a request to
+ * stop. A vCPU that works in the host's kernel, for example to reclaim memory, obeys later.
  * @param earlier the same threads at the previous check
  */
 export function isAnyAtWork(threads: readonly Thread[], earlier: readonly Thread[]): boolean {
-  const runsGuest = ({ id, name, cpu_ticks }: Thread): boolean =>
-    /^CPU \d+\//.test(name) && earlier.some((one) => one.id === id && one.cpu_ticks < cpu_ticks);
+  const runsGuest = ({ id, name, user_ticks }: Thread): boolean =>
+    /^CPU \d+\//.test(name) && earlier.some((one) => one.id === id && one.user_ticks < user_ticks);
+  // A list that could not be read shows nothing.
+  if (threads.length === 0) return true;
   return threads.some((one) => one.state === BLOCKED || (one.state === RUNNABLE && !runsGuest(one)));
 }

@@ -22,7 +22,7 @@ test.for<[string, Partial<EngineStatus>, number | undefined, Stall | undefined]>
   expect(stallOf(status({ role: 'primary', disks_busy: false, ...change }), unanswered_ms)).toBe(expected);
 });
 
-test.for<[name: string, state: string, cpu_ticks: number, boolean]>([
+test.for<[name: string, state: string, user_ticks: number, boolean]>([
   ['qemu-system-x86', 'S', 5, false],
   ['qemu-system-x86', 'T', 5, false],
   ['qemu-system-x86', 'R', 5, true],
@@ -33,9 +33,13 @@ test.for<[name: string, state: string, cpu_ticks: number, boolean]>([
   ['CPU 0/KVM', 'D', 9, true],
 ])(
   'whether the thread %s in state %s is at work, with %i ticks after 5',
-  ([name, state, cpu_ticks, expected]) => {
-    const thread: Thread = { id: 1, name, state, cpu_ticks };
-    const sleeper: Thread = { id: 2, name: 'worker', state: 'S', cpu_ticks: 0 };
-    expect(isAnyAtWork([sleeper, thread], [sleeper, { ...thread, cpu_ticks: 5 }])).toBe(expected);
+  ([name, state, user_ticks, expected]) => {
+    const thread: Thread = { id: 1, name, state, user_ticks };
+    const sleeper: Thread = { id: 2, name: 'worker', state: 'S', user_ticks: 0 };
+    expect(isAnyAtWork([sleeper, thread], [sleeper, { ...thread, user_ticks: 5 }])).toBe(expected);
   },
 );
+
+test('threads that could not be read are no sign of a hang', () => {
+  expect(isAnyAtWork([], [])).toBe(true);
+});
