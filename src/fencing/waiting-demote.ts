@@ -16,11 +16,9 @@ export interface HeldActions {
   readonly ready: readonly string[];
   /** These run on other nodes, after the stop of a waiting guest. The maintenance frees some, such as a clone's start. */
   readonly gated: readonly string[];
-  /** The other VMs that have a ready action. */
-  readonly vms: readonly string[];
 }
 
-export const NO_ACTIONS: HeldActions = { ready: [], gated: [], vms: [] };
+export const NO_ACTIONS: HeldActions = { ready: [], gated: [] };
 
 export interface WaitEvidence {
   readonly held: HeldActions;
@@ -37,7 +35,7 @@ export interface WaitEvidence {
 }
 
 export function heldActions(
-  { actions, outcome }: Simulation,
+  { actions }: TransitionGraph,
   { resource, node }: LocalInstance,
   pending: readonly PendingAction[],
 ): HeldActions {
@@ -65,10 +63,7 @@ export function heldActions(
     else if (one.node !== node && before.some(awaitsSync)) gated.push(one);
   }
   const describe = (one: GraphAction): string => describeAction({ ...one, node: one.node ?? '' });
-  const isHeld = (id: string): boolean =>
-    id !== resource && ready.some((one) => one.resource === id && one.operation !== 'monitor');
-  const vms = outcome.vms.map(({ id }) => id).filter(isHeld);
-  return { ready: ready.map(describe), gated: gated.map(describe), vms };
+  return { ready: ready.map(describe), gated: gated.map(describe) };
 }
 
 /** The other resources that the scheduler promotes on this node. */

@@ -181,7 +181,6 @@ async function withMoveOfVm2(primary: string): Promise<void> {
 testWithPacemaker('the move of another VM from this node gets a postponement', async () => {
   await withMoveOfVm2('n1');
   expect([await decide({ is_early: true }), await decide()]).toEqual(['wait', 'postpone']);
-  expect(heldActions(await simulate(MINUTE_MS, 'vm1_demote_0@n1'), INSTANCE, []).vms).toEqual(['vm2']);
 });
 
 testWithPacemaker('two demotes that wait do not keep postponing themselves for each other', async () => {

@@ -23,7 +23,6 @@ import {
 } from '../../pacemaker/node-maintenance.js';
 import { pendingActions, type PendingAction } from '../../pacemaker/pending-actions.js';
 import { controllerState, IDLE, requestProbe } from '../../pacemaker/report-failure.js';
-import { moveBehind } from '../../pacemaker/workarounds/resource-order.js';
 import { recordPromoted } from '../../pacemaker/workarounds/stale-monitor.js';
 import { readRepeatableAction, type RepeatableAction } from '../../state/repeatable-action.js';
 import type { InstanceParts } from '../fencing/instance-parts.js';
@@ -72,7 +71,7 @@ export class PostponedDemote {
   }
 
   async #postpone(action: RepeatableAction, deadline: number): Promise<boolean> {
-    const { launch, log } = this.#parts;
+    const { log } = this.#parts;
     const end = monotonic() + (deadline - monotonic()) * limits.postpone_after_share;
     const query_ms = Math.ceil(Math.max((deadline - end) / 4, 1));
     const held = await this.#wait.wait(end, query_ms);
@@ -81,11 +80,6 @@ export class PostponedDemote {
     this.#markPostponed();
     // After a demote, the steps and the stop can still begin the maintenance.
     if (!(await this.#enterMaintenance(deadline - 3 * query_ms)) && action === 'stop') return this.#giveUp();
-    moveBehind(launch.resource, held.vms).catch((error: unknown) => {
-      log.warn(
-        `failed to put the actions of ${held.vms.join(', ')} before the next demote: ${messageOf(error)}`,
-      );
-    });
     // Pacemaker would leave the guest behind if it began to stop on this node just before the maintenance.
     await sleep(Math.min(limits.postpone_recheck_ms, query_ms));
     return (await this.#wait.isStillWaiting(query_ms)) || this.#giveUp();

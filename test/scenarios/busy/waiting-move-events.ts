@@ -6,6 +6,7 @@ import { limits } from '../../../src/common/limits.js';
 import type { ProcessRecord } from '../../../src/state/process-record.js';
 import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
 import { createCommand } from '../../lab/kemari/resource.js';
+import { loadThresholdApplied } from '../../lab/throttle.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 import {
@@ -25,7 +26,6 @@ const SERVICE_STATE = '/run/service.state';
 const CYCLE = { timeout_ms: 300_000, interval_ms: 500 };
 /** Ends before such a demote does, so only a demote that gives way lets the awaited action run. */
 const SOON = { timeout_ms: 60_000, interval_ms: 500 };
-const TO_THE_FRONT = `<change operation="move" path="/cib/configuration/resources/clone[@id=&apos;${RESOURCE}-clone&apos;]" position="0"/>`;
 const TRANSIENT = 'crm_attribute --lifetime reboot --name maintenance';
 
 export function waitingMoveEvents(debian?: string): void {
@@ -86,19 +86,17 @@ export function waitingMoveEvents(debian?: string): void {
   async function moveSecond(to: string, what: string): Promise<void> {
     const rule = `<rsc_location id="second" rsc="vm2-clone" role="Promoted" node="${to}" score="INFINITY"/>`;
     await nextDemote();
-    // Each move begins with the waiting VM ahead of the other one.
-    await run(`cibadmin --patch --xml-text '<diff format="2">${TO_THE_FRONT}</diff>'`);
     await run(`cibadmin --modify --allow-create --scope constraints --xml-text '${rule}'`);
     await timed(what, async () => (await second.engine(to)).role === 'primary');
     await second.promotedOn(to);
     await second.state(to, ['protected'], POLL.timeout);
   }
 
-  async function moveSecondAndBack(what: string): Promise<void> {
+  async function moveSecondAndBack(): Promise<void> {
     const home = await second.protected();
     const away = home === primary ? target : primary;
     for (const to of [away, home])
-      await moveSecond(to, `the ${what} ${to === primary ? 'to' : 'from'} the node`);
+      await moveSecond(to, `the move ${to === primary ? 'to' : 'from'} the node`);
     await expectWaiting();
   }
 
@@ -218,20 +216,16 @@ export function waitingMoveEvents(debian?: string): void {
 
   test('another VM moves from and to the node during the wait', async () => {
     const { lab } = guest;
+    // A throttled node runs only the demote.
+    await run('crm_attribute --name load-threshold --update 0%');
+    await loadThresholdApplied(lab);
     await run(`pcs resource ban ${RESOURCE}-clone ${primary}; pcs node unstandby ${primary}`);
     second = new ProtectedGuest(lab, 2);
     await writeDomain(lab, second.resource, domainXml({ number: 2, memory_mib: 128 }));
     // This VM avoids the slow link.
     const sync_address = lab.nodes.map((node) => `${node}:${lab.inventory.address(node, 'ring')}`).join(';');
     await lab.node(primary).run(createCommand(second.resource, { sync_address, force_stop: 'true' }));
-    await moveSecondAndBack('move');
-  });
-
-  // High load has this effect. `node-action-limit` would apply only when the load changes.
-  test('another VM also moves if Pacemaker runs one action at a time', async () => {
-    await run('crm_attribute --name batch-limit --update 1');
-    await moveSecondAndBack('throttled move');
-    await run('crm_attribute --name batch-limit --delete');
+    await moveSecondAndBack();
   });
 
   test('two guests wait on one node, each moves after its sync, and no maintenance remains', async () => {
