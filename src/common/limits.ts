@@ -202,8 +202,6 @@ export const limits = {
   /** The interval of a postponement's steps, and its limit if Pacemaker never becomes idle. */
   postpone_step_ms: 500,
   postpone_ms: 300_000,
-  /** A demote within this time after a postponement continues its wait. */
-  postpone_repeat_ms: 60_000,
   /** The maintenance of a postponement ends this long after the supervisor's last step. It must outlast a slow step. */
   maintenance_lease_ms: 60_000,
   maintenance_release_tries: 30,

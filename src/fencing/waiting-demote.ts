@@ -1,5 +1,4 @@
 // What a demote that waits for a sync does next. It reads the transition that would follow the demote. Pure.
-import { failuresOf, type FailedOperation } from '../pacemaker/cluster-status.js';
 import { describeAction, type PendingAction } from '../pacemaker/pending-actions.js';
 import type { Simulation } from '../pacemaker/simulate.js';
 import type { GraphAction, TransitionGraph } from '../pacemaker/transition-graph.js';
@@ -24,8 +23,8 @@ export interface WaitEvidence {
   readonly held: HeldActions;
   /** The gated actions that the last postponement has not freed. */
   readonly overdue: readonly string[];
-  /** The nodes for whose return the guest waits if no other node keeps an instance. */
-  readonly targets: readonly string[];
+  /** The guest has waited for a sync already. It then also waits while no other node keeps an instance. */
+  readonly has_begun: boolean;
   /** Pacemaker 3 completes the join of a node only between transitions. */
   readonly is_joining: boolean;
   /** The transition of this demote may still be starting other actions. */
@@ -72,25 +71,16 @@ export function otherPromotions({ actions }: TransitionGraph, { resource, node }
   return actions.flatMap((one) => (isLocalPromote(one) && one.resource !== resource ? [one.resource] : []));
 }
 
-const isOfStart = ({ operation }: FailedOperation): boolean => operation.endsWith('_start_0');
-
-/** A target that is in service but gets no instance shows that the VM must stop everywhere, for example for a ticket. */
-function mayTargetReturn({ outcome }: Simulation, resource: string, targets: readonly string[]): boolean {
-  const isWanted = outcome.vms.some(({ id, disabled }) => id === resource && !disabled);
-  const isAway = outcome.nodes.some(
-    ({ name, online, pending, standby, maintenance, shutdown }) =>
-      targets.includes(name) && (!online || pending || standby || maintenance || shutdown),
-  );
-  // A failed start of its storage also keeps the VM off a node.
-  const failures = [...failuresOf(outcome, resource), ...outcome.failures.filter(isOfStart)];
-  const hasFailed = failures.some(({ node }) => targets.includes(node));
-  return outcome.quorate && isWanted && (isAway || hasFailed);
+/** Every other reason to leave the guest without a target may pass, such as a failure or a connectivity rule. */
+function mustStopEverywhere(next: Simulation, resource: string): boolean {
+  const isWanted = next.outcome.vms.some(({ id, disabled }) => id === resource && !disabled);
+  return !isWanted || !next.outcome.quorate || next.isSiteStopped();
 }
 
 export function decideWaitingDemote(
   next: Simulation,
   { resource, node }: LocalInstance,
-  { held, overdue, targets, is_joining, is_early, is_failing_over }: WaitEvidence,
+  { held, overdue, has_begun, is_joining, is_early, is_failing_over }: WaitEvidence,
 ): WaitStep {
   const own = next.outcome.nodes.find(({ name }) => name === node);
   const does = (operation: string) => localAction(next, { resource, node }, operation) !== undefined;
@@ -100,7 +90,7 @@ export function decideWaitingDemote(
   // Pacemaker cannot act on this maintenance before the demote has ended.
   if (own?.maintenance) return 'postpone';
   const hasTarget = next.nodesOf(resource).some((one) => one !== node);
-  if (!hasTarget && !mayTargetReturn(next, resource, targets)) return 'demote';
+  if (!hasTarget && (!has_begun || mustStopEverywhere(next, resource))) return 'demote';
   // The maintenance would keep that replica from resuming.
   if (is_failing_over) return 'wait';
   if (next.actions.some((one) => one.operation === 'do_shutdown' || isFencing(one))) return 'postpone';

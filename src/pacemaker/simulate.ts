@@ -7,6 +7,7 @@ import { descendants } from '../common/xml.js';
 import { isYes, parseCib } from './cib.js';
 import { readClusterStatus, type ClusterStatus } from './cluster-status.js';
 import { parseScore } from './resource-settings.js';
+import { isSiteStopped } from './site-stop.js';
 import { tool } from './tools.js';
 import { readGraph, type TransitionGraph } from './transition-graph.js';
 
@@ -15,6 +16,8 @@ export interface Simulation extends TransitionGraph {
   readonly outcome: ClusterStatus;
   /** The nodes that have an instance of the resource after the transition. */
   nodesOf(resource: string): string[];
+  /** See `site-stop.ts`. */
+  isSiteStopped(): boolean;
 }
 
 type CibInput = { readonly file: string } | { readonly text: string };
@@ -43,8 +46,9 @@ async function runScheduler(mode: readonly string[], timeout_ms: number, assumed
     const text = await run(source, ...mode, '--output-as=xml', '--save-graph', `${directory}/graph`);
     const output = parseCib(text, 'crm_simulate');
     const graph = parseCib(await readFile(`${directory}/graph`, 'utf8'), 'crm_simulate');
-    const [, quorum] = /have-quorum="(\w+)"/.exec(await readFile(`${directory}/cib`, 'utf8')) ?? [];
-    return { output, graph: readGraph(graph), quorate: isYes(quorum) };
+    const cib = await readFile(`${directory}/cib`, 'utf8');
+    const [, quorum] = /have-quorum="(\w+)"/.exec(cib) ?? [];
+    return { output, graph: readGraph(graph), cib, quorate: isYes(quorum) };
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
@@ -85,14 +89,14 @@ export function withBannedScore(cib: string, resource: string, node: string): st
 
 /** The next transition and its result. */
 export async function simulate(timeout_ms: number, assumed?: string, file?: string): Promise<Simulation> {
-  const mode = ['--simulate', '--show-failcounts'];
   const input = file === undefined ? undefined : { file };
-  const { output, graph, quorate } = await runScheduler(mode, timeout_ms, assumed, input);
+  const { output, graph, cib, quorate } = await runScheduler(['--simulate'], timeout_ms, assumed, input);
   const outcome = readClusterStatus({ ...output, children: descendants(output, 'revised_cluster_status') });
   if (outcome.nodes.length === 0) throw new AgentError('protocol', 'crm_simulate has reported no result');
   return {
     ...graph,
     outcome: { ...outcome, quorate },
+    isSiteStopped: () => isSiteStopped(parseCib(cib, 'crm_simulate')),
     nodesOf: (resource) =>
       outcome.instances.filter((one) => isInstance(one.resource, resource)).map(({ node }) => node),
   };

@@ -50,7 +50,7 @@ async function decide(
   const next = await simulate(MINUTE_MS, 'vm1_demote_0@n1');
   const held = heldActions(next, INSTANCE, pending);
   return decideWaitingDemote(next, INSTANCE, {
-    ...{ held, overdue: [], targets: ['n2'], is_joining: false, is_early: false },
+    ...{ held, overdue: [], has_begun: true, is_joining: false, is_early: false },
     is_failing_over: false,
     ...(evidence === 'overdue' ? { overdue: held.gated } : evidence),
   });
@@ -124,12 +124,31 @@ const failStart: Change = async ({ path }) => {
   await setAttribute('n2', 'reboot', 'fail-count-fs#start_0', 'INFINITY');
 };
 
+const loseGateway: Change = async (file) => {
+  await setAttribute('n1', 'reboot', 'pingd', '1');
+  await file.add(
+    'constraints',
+    `<rsc_location id="gateway" rsc="vm1-clone"><rule id="gateway-rule" score="-INFINITY">
+    <expression id="gateway-lost" attribute="pingd" operation="not_defined"/></rule></rsc_location>`,
+  );
+};
+const needTicket =
+  (...steps: string[]): Change =>
+  async (file) => {
+    await file.add('constraints', '<rsc_ticket id="site" rsc="vm1-clone" ticket="site" loss-policy="stop"/>');
+    for (const step of steps) await execa('crm_ticket', ['--ticket', 'site', step, '--force']);
+  };
+
 testWithPacemaker.for<[string, Change, boolean]>([
   ['is fenced', fenceN2, true],
   ['is in standby', () => standby('n2'), true],
   ['stops Pacemaker', shutDown('n2'), true],
   ['cannot start its storage', failStart, true],
-  ['is banned', (file) => file.add('constraints', preferenceXml('n2', '-INFINITY')), false],
+  ['is banned', (file) => file.add('constraints', preferenceXml('n2', '-INFINITY')), true],
+  ['has lost its gateway', loseGateway, true],
+  ['is fenced, and the site holds its ticket', both(fenceN2, needTicket('--grant')), true],
+  ['is fenced, and the site has lost its ticket', both(fenceN2, needTicket('--revoke')), false],
+  ['is fenced, and the ticket is in standby', both(fenceN2, needTicket('--grant', '--standby')), false],
   ['is fenced, and the VM is disabled', both(fenceN2, disable), false],
   [
     'is fenced, and the quorum is lost',
@@ -145,7 +164,7 @@ testWithPacemaker.for<[string, Change, boolean]>([
   await change(await standbyWithStorage(2));
   expect((await decide()) !== 'demote').toBe(isKept);
   // A guest that has not begun to wait shuts down, as after `pcs node standby --all`.
-  expect(await decide({ targets: [] })).toBe('demote');
+  expect(await decide({ has_begun: false })).toBe('demote');
 });
 
 testWithPacemaker('the start of a returning target needs one postponement', async () => {

@@ -27,29 +27,25 @@ interface Decision {
 
 export class MoveWait {
   readonly #parts: InstanceParts;
-  /** The node that has received the sync, or all peers if that is unknown. Empty while the guest does not wait. */
-  #targets: readonly string[] = [];
-  /** A later demote begins a new wait. */
-  #repeatsUntil = Infinity;
+  /** No time ends the wait, because a maintenance can delay the next demote for hours. */
+  #hasBegun = false;
   #overdue: readonly string[] = [];
   #failoverSeenAt: number | undefined;
 
   constructor(parts: InstanceParts) {
     this.#parts = parts;
+    parts.store.on('refreshed', ({ state }) => {
+      if (state === 'protected') this.forget();
+    });
   }
 
   /** Continues the wait of an earlier supervisor. */
   adopt(): void {
-    this.#targets = this.#parts.launch.peers;
-  }
-
-  /** Pacemaker repeats the demote now, unless the move has been taken back meanwhile. */
-  expectRepetition(): void {
-    this.#repeatsUntil = monotonic() + limits.postpone_repeat_ms;
+    this.#hasBegun = true;
   }
 
   forget(): void {
-    this.#targets = [];
+    this.#hasBegun = false;
     this.#overdue = [];
     this.#failoverSeenAt = undefined;
   }
@@ -60,12 +56,10 @@ export class MoveWait {
    * @throws AgentError if the engine does not answer
    */
   async wait(end: number, query_ms: number): Promise<HeldActions | undefined> {
-    if (monotonic() > this.#repeatsUntil) this.forget();
-    this.#repeatsUntil = Infinity;
     // A new DC has repeated the demote, or the stop has overtaken the maintenance.
     if (this.#parts.store.model.move_wait === 'postponed') return NO_ACTIONS;
     // Most syncs are short, and a postponement makes `pcs node standby --wait` return before the move.
-    const early_ms = this.#targets.length === 0 ? limits.postpone_grace_ms : limits.postpone_poll_ms;
+    const early_ms = this.#hasBegun ? limits.postpone_poll_ms : limits.postpone_grace_ms;
     const early_until = monotonic() + early_ms;
     const pause_ms = Math.min(limits.postpone_poll_ms, query_ms);
     for (;;) {
@@ -87,14 +81,14 @@ export class MoveWait {
   /** A scheduler that does not answer is no reason to end the guest. */
   async #decide(timeout_ms: number, is_early: boolean): Promise<Decision> {
     const { launch, store, log } = this.#parts;
-    const { state, peer } = await this.#parts.state.requireSession().status();
-    const targets = this.#targets;
+    const { state } = await this.#parts.state.requireSession().status();
+    const has_begun = this.#hasBegun;
     const isPostponed = store.model.move_wait === 'postponed';
-    const isInterrupted = (state === 'solo' || state === 'frozen') && (targets.length > 0 || isPostponed);
+    const isInterrupted = (state === 'solo' || state === 'frozen') && (has_begun || isPostponed);
     if ((state !== 'syncing' && !isInterrupted) || store.isIn('stop'))
       return { step: 'demote', held: NO_ACTIONS };
     store.update({ move_wait: store.model.move_wait ?? 'in-demote' });
-    if (state === 'syncing' && !isPostponed) this.#targets = peer.node === null ? launch.peers : [peer.node];
+    if (state === 'syncing' && !isPostponed) this.#hasBegun = true;
     try {
       const [next, pending] = await Promise.all([
         simulate(timeout_ms, `${launch.resource}_demote_0@${launch.node}`),
@@ -105,7 +99,7 @@ export class MoveWait {
       const is_joining =
         next.outcome.nodes.some((node) => node.pending) && (await controllerState()) === JOINING;
       const is_failing_over = await this.#awaitsFailover(otherPromotions(next, launch));
-      const evidence = { held, overdue: this.#overdue, targets, is_joining, is_early, is_failing_over };
+      const evidence = { held, overdue: this.#overdue, has_begun, is_joining, is_early, is_failing_over };
       return { step: decideWaitingDemote(next, launch, evidence), held };
     } catch (error) {
       log.warn(`failed to ask the scheduler whether the guest must still move: ${messageOf(error)}`);

@@ -151,7 +151,6 @@ export class PostponedDemote {
   async #end(): Promise<void> {
     const { launch, paths, store, log } = this.#parts;
     await releaseMaintenance(paths, launch.node);
-    this.#wait.expectRepetition();
     store.update({ move_wait: undefined, replica_wanted_until: monotonic() + limits.replica_request_ms });
     log.info('the postponement of the demote has ended');
   }

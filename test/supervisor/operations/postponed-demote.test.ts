@@ -42,7 +42,7 @@ test.for([
     vi.mocked(controllerState).mockResolvedValue(pacemaker === 'idle' ? IDLE : 'S_TRANSITION_ENGINE');
     vi.mocked(clusterView).mockResolvedValue({ nodes: new Map([['n1', { role }]]) } as never);
     const model = { phase: 'running', observation: { engine: { state } } };
-    const store = { model, update: (change: object) => Object.assign(model, change) };
+    const store = { model, on: () => undefined, update: (change: object) => Object.assign(model, change) };
     const launch = { resource: 'vm1', node: 'n1', peers: ['n2'] };
     const steps = {
       demote: await new PostponedDemote({ launch, store, log: pino({ enabled: false }) } as never).step(),
