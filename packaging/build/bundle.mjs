@@ -11,7 +11,7 @@ import { build } from 'esbuild';
  */
 export async function bundle(outfile) {
   const { version } = JSON.parse(await readFile(new URL('../../package.json', import.meta.url), 'utf8'));
-  const one = async (source, file) => {
+  const one = async (source, file, hasDependencies) => {
     const { metafile } = await build({
       entryPoints: [fileURLToPath(new URL(`../../src/${source}`, import.meta.url))],
       outfile: file,
@@ -19,9 +19,12 @@ export async function bundle(outfile) {
       platform: 'node',
       target: 'node20',
       format: 'cjs',
-      define: { 'import.meta.url': '__kemariFileUrl', KEMARI_VERSION: JSON.stringify(version) },
+      define: {
+        KEMARI_VERSION: JSON.stringify(version),
+        ...(hasDependencies && { 'import.meta.url': '__kemariFileUrl' }),
+      },
       // A module inside a single executable has no file of its own; dependencies that ask for one get the executable's.
-      banner: { js: "const __kemariFileUrl = 'file://' + process.execPath;" },
+      banner: hasDependencies ? { js: "const __kemariFileUrl = 'file://' + process.execPath;" } : {},
       minifySyntax: true,
       // Keep identifiers and line breaks, so that stack traces stay readable.
       minifyWhitespace: true,
@@ -32,7 +35,7 @@ export async function bundle(outfile) {
     return Object.keys(metafile.inputs);
   };
   return {
-    main: await one('main.ts', outfile),
-    program: await one('program.ts', join(dirname(outfile), 'kemari-program.cjs')),
+    main: await one('main.ts', outfile, false),
+    program: await one('program.ts', join(dirname(outfile), 'kemari-program.cjs'), true),
   };
 }

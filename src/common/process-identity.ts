@@ -21,7 +21,11 @@ export interface Thread {
   readonly user_ticks: number;
 }
 
-interface Stat extends Omit<Thread, 'id'> {
+interface Stat {
+  readonly text: string;
+  /** The fields from the third on. */
+  readonly fields: readonly string[];
+  readonly state: string;
   readonly flags: number;
   readonly start_time: number;
   readonly threads: number;
@@ -38,9 +42,9 @@ function readStat(pid: number | string): Stat | undefined {
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
   const [state = ''] = fields;
   return {
-    name: text.slice(text.indexOf('(') + 1, text.lastIndexOf(')')),
+    text,
+    fields,
     state,
-    user_ticks: Number(fields[11]),
     flags: Number(fields[6]),
     start_time: Number(fields[19]),
     threads: Number(fields[17]),
@@ -69,7 +73,10 @@ export function threadsOf({ pid }: ProcessIdentity): (Thread & Stat)[] {
   try {
     return readdirSync(`/proc/${pid}/task`).flatMap((id) => {
       const stat = readStat(`${pid}/task/${id}`);
-      return stat ? [{ ...stat, id: Number(id) }] : [];
+      if (!stat) return [];
+      const { text, fields } = stat;
+      const name = text.slice(text.indexOf('(') + 1, text.lastIndexOf(')'));
+      return [{ ...stat, id: Number(id), name, user_ticks: Number(fields[11]) }];
     });
   } catch {
     return [];
