@@ -8,7 +8,7 @@ import type { Thread } from '../../common/process-identity.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { disksHang } from './hanging-disks.js';
 
-/** `engine`: the engine does not answer. `data-thread`: it answers, but its data thread stands still, usually waiting for QEMU. */
+/** `engine`: the engine does not answer. `data-thread`: it answers, but its data thread is stalled, usually waiting for QEMU. */
 export type Stall = 'engine' | 'data-thread';
 
 type Status = Pick<
@@ -24,10 +24,10 @@ type Status = Pick<
 export function stallOf(engine: Status, unanswered_ms: number | undefined): Stall | undefined {
   // An engine of release 0.8.0 does not report pending I/O. Xen's vCPUs and daemons are not among the engine's threads.
   if (engine.disks_busy === undefined || engine.accel === 'xen') return undefined;
-  const standsStill = engine.data_thread_idle_ms >= limits.stall_ms;
-  if (disksHang(engine) || engine.disks_refuse || (standsStill && engine.disks_busy)) return undefined;
+  const isStalled = engine.data_thread_idle_ms >= limits.stall_ms;
+  if (disksHang(engine) || engine.disks_refuse || (isStalled && engine.disks_busy)) return undefined;
   if (unanswered_ms !== undefined) return unanswered_ms >= limits.stall_ms ? 'engine' : undefined;
-  return standsStill ? 'data-thread' : undefined;
+  return isStalled ? 'data-thread' : undefined;
 }
 
 /** The states of proc(5) for a runnable thread, and for an uninterruptible wait. */

@@ -125,7 +125,7 @@ function diskProblem(engine: ConditionEvidence['engine']): CodedProblem | undefi
 /** The engine keeps a link that still makes progress, however slowly. */
 function linkProblem(engine: ConditionEvidence['engine']): Problem | undefined {
   if (engine.state !== 'protected' || engine.ack_wait_ms < limits.slow_link_ms) return undefined;
-  // The ack may have arrived, but a data thread that stands still does not read it.
+  // The ack may have arrived, but a stalled data thread does not read it.
   if (engine.data_thread_idle_ms >= limits.stall_ms)
     return { reason: "QEMU or the engine does not respond, and delays the guest's output by seconds" };
   const reason = "the sync link is too slow, and delays the guest's output by seconds";

@@ -97,7 +97,7 @@ export interface Model {
   readonly fencing?: 'due' | 'waiting' | undefined;
   /** The engine has not answered the last status request, or its data thread has stood still for as long. */
   readonly is_engine_hung?: boolean;
-  /** A protected primary is late with its answer, or its data thread stands still. */
+  /** A protected primary is late with its answer, or its data thread is stalled. */
   readonly is_stall_suspected?: boolean;
   readonly link_down_at?: number | undefined;
   /** The witness hears only this primary. */

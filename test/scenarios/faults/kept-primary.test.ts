@@ -1,4 +1,4 @@
-// A primary stands still for several times the threshold of a hang, but no replica could take over, or a disk is the cause.
+// A primary stalls for several times the threshold of a hang, but no replica could take over, or a disk is the cause.
 // The guest must continue where it is.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, expect, test } from 'vitest';

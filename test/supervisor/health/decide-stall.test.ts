@@ -8,7 +8,7 @@ const STILL = { data_thread_idle_ms: 700 };
 
 test.for<[string, Partial<EngineStatus>, number | undefined, Stall | undefined]>([
   ['a data thread that waits for the link', { data_thread_idle_ms: 510 }, undefined, undefined],
-  ['a data thread that stands still', STILL, undefined, 'data-thread'],
+  ['a stalled data thread', STILL, undefined, 'data-thread'],
   ['a late answer', STILL, 200, undefined],
   ['no answer', {}, 700, 'engine'],
   ['no answer after ordinary disk I/O', { disks_busy: true }, 700, 'engine'],
