@@ -59,10 +59,11 @@ export class HungPrimary {
     }
   }
 
-  /** A switchover has its own checks. */
+  /** A switchover has its own checks. The demote after a failed monitor would only repeat the unanswered request. */
   #mayEnd(engine: EngineStatus): boolean {
     const { store, state, stateStore } = this.#parts;
-    if (!store.isActive || store.model.operations.length > 0) return false;
+    const isRecovery = store.isIn('demote') && store.model.is_engine_hung === true;
+    if (!store.isActive || (store.model.operations.length > 0 && !isRecovery)) return false;
     return reliesOnReplica({
       engine,
       durable_generation: stateStore.known().generation,

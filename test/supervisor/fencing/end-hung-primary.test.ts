@@ -43,6 +43,14 @@ test.for<[string, (world: World) => unknown, 'killed' | 'reported' | 'withdrawn'
   ],
   ['a demote begins', ({ store }) => store.begin('demote'), 'withdrawn'],
   [
+    'a demote follows a monitor that got no answer',
+    ({ store }) => {
+      store.update({ is_engine_hung: true });
+      store.begin('demote');
+    },
+    'killed',
+  ],
+  [
     'a fencing step has seen the link fail',
     ({ store }) => {
       store.update({ link_down_at: 0 });
