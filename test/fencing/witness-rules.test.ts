@@ -26,6 +26,11 @@ const armed = (peer: string, change: Partial<WitnessEvidence> = {}) => ({
 const primaryIs = (view: NodeView, change = {}) =>
   constraintOfPrimary(8, view, { constraint: undefined, ...change });
 const secondary = (change = {}) => engine({ role: 'secondary', state: 'in-sync', ...change });
+const withPrimary = (role: NodeView['role'], link: object) => ({
+  ...primaryIs({ ...online, role }),
+  holder: 'n1',
+  engine: secondary(link),
+});
 const later = (node: string, change = {}) => ({
   others: new Map([[node, { ...emptyPeer, generation: GENERATION + 1, ...change }]]),
 });
@@ -113,6 +118,14 @@ test.each<[string, Partial<Evidence>, boolean]>([
   ['the grant is possible', {}, false],
   ['the primary is fenced', { witness: undefined, ...primaryIs(fenced) }, false],
   ['the primary has rejoined', primaryIs({ ...unclear, membership: 'online', role: 'promoted' }), false],
+  ['the primary awaits its promote', withPrimary('unpromoted', { connected: true }), true],
+  ['the primary has got its promote', withPrimary('promoted', { connected: true }), false],
+  ['the primary has failed before its promote', withPrimary('unpromoted', { connected: false }), false],
+  [
+    'the primary hangs before its promote',
+    withPrimary('unpromoted', { connected: true, silent: true }),
+    false,
+  ],
 ])('whether a postponed promotion stays blocked if %s', (_, change, expected) => {
   expect(isStillBlocked(replica({ ...armed('n1'), ...primaryIs(lost), ...change }), 'vm1')).toBe(expected);
 });

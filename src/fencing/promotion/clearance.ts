@@ -191,11 +191,15 @@ export function clearColdStart(evidence: Evidence, resource: string, generation:
     : { kind: 'place-constraint', constraint: wanted, target };
 }
 
-/** Whether a node whose promote has stopped waiting must still keep Pacemaker from repeating it. Pure. */
+/** Whether a node must still keep Pacemaker from a promote that would only wait. Pure. */
 export function isStillBlocked(evidence: Evidence, resource: string): boolean {
   const { engine, cluster, durable, witness } = evidence;
   if (!cluster || !evidence.quorate) return true;
-  if (engine?.state === 'in-sync' && witness?.refusal !== undefined) return true;
+  if (engine?.state === 'in-sync') {
+    const primary = cluster.nodes.get(evidence.holder ?? '');
+    const awaitsPromote = engine.connected && !engine.silent && primary?.role === 'unpromoted';
+    if (awaitsPromote || witness?.refusal !== undefined) return true;
+  }
   const clearance =
     engine?.state === 'empty'
       ? clearColdStart(evidence, resource, durable.generation + 1)

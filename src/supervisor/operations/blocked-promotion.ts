@@ -4,13 +4,18 @@
 //
 // The promote does not request the fencing itself, because that would not end a wait for the witness. If the node kept its score,
 // a DC that runs one action at a time would start the promote before the fence action again.
+//
+// The former primary of a switchover offers no score either, if a maintenance may keep Pacemaker from promoting the target.
+// Pacemaker would promote this node instead, and that promote would wait for a guest that keeps running.
 import { AgentError } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { Element } from '../../common/xml.js';
 import type { Blocker } from '../../fencing/promotion/clearance.js';
+import { clusterView } from '../../pacemaker/dc-query.js';
 import { needsFencing } from '../../pacemaker/early-promotion.js';
 import { promoteHazardsOf } from '../../pacemaker/failed-promote.js';
 import type { FencingRecord } from '../../pacemaker/fencing-history.js';
+import { pendingActions } from '../../pacemaker/pending-actions.js';
 import { readResourceSettings } from '../../pacemaker/resource-settings.js';
 
 /** A promotion that must wait for another node. */
@@ -65,5 +70,19 @@ export class PromotionWait {
     } catch {
       return false;
     }
+  }
+}
+
+/** Whether the target is in maintenance, or runs a demote that it may postpone. Never throws. */
+export async function mayMissPromote(resource: string, node: string, target: string): Promise<boolean> {
+  try {
+    const [{ nodes }, pending] = await Promise.all([
+      clusterView(resource, node, limits.cluster_tool_ms),
+      pendingActions(),
+    ]);
+    const hasDemote = pending.some((one) => one.node === target && one.operation === 'demote');
+    return hasDemote || nodes.get(target)?.maintenance === true;
+  } catch {
+    return false;
   }
 }

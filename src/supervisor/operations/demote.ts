@@ -7,6 +7,7 @@ import { forgetDegraded } from '../../pacemaker/workarounds/degraded-monitors.js
 import { parseNodeState } from '../../state/attribute.js';
 import { chooseSwapGeneration } from './swap-generation.js';
 import { awaitTarget } from './await-target.js';
+import { mayMissPromote } from './blocked-promotion.js';
 import { demotionAfterPromote } from './omitted-demote.js';
 import { PostponedDemote } from './postponed-demote.js';
 import { reconnectForSwitchover } from './reconnect.js';
@@ -224,7 +225,7 @@ export class Demoter {
     swapGeneration: number | undefined,
     mayGetReplica: boolean,
   ): Promise<undefined> {
-    const { stateStore, store, log } = this.#parts;
+    const { launch, stateStore, store, log } = this.#parts;
     const leftMs = Math.max(until.end - monotonic(), 1);
     const outcome = await session.demote(leftMs, swapGeneration, mayGetReplica ? leftMs : 1);
     log.info({ outcome }, 'demoted');
@@ -235,6 +236,8 @@ export class Demoter {
     const replica = outcome === 'swapped' ? await session.status().catch(() => undefined) : undefined;
     if (replica) {
       await stateStore.saveAfter(replica);
+      if (await mayMissPromote(launch.resource, launch.node, replica.peer.node ?? ''))
+        store.update({ blocked_at: monotonic() });
       return;
     }
     // A guest that powered off meanwhile has ended its generation, so this node may boot it again.
