@@ -196,7 +196,6 @@ export const limits = {
   postpone_poll_ms: 1_000,
   /** How long such a demote holds other actions up for a short sync, and for the failover of another VM to its node. */
   postpone_grace_ms: 4_000,
-  postpone_failover_ms: 10_000,
   /** Outlasts the way of a signal to pacemakerd into the CIB. */
   postpone_recheck_ms: 2_000,
   /** The interval of a postponement's steps, and its limit if Pacemaker never becomes idle. */

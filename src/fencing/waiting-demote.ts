@@ -29,8 +29,6 @@ export interface WaitEvidence {
   readonly is_joining: boolean;
   /** The transition of this demote may still be starting other actions. */
   readonly is_early: boolean;
-  /** The replica of another VM is about to resume on this node. Its supervisor needs no transition for that. */
-  readonly is_failing_over: boolean;
 }
 
 export function heldActions(
@@ -65,12 +63,6 @@ export function heldActions(
   return { ready: ready.map(describe), gated: gated.map(describe) };
 }
 
-/** The other resources that the scheduler promotes on this node. */
-export function otherPromotions({ actions }: TransitionGraph, { resource, node }: LocalInstance): string[] {
-  const isLocalPromote = (one: GraphAction): boolean => one.operation === 'promote' && one.node === node;
-  return actions.flatMap((one) => (isLocalPromote(one) && one.resource !== resource ? [one.resource] : []));
-}
-
 /** Every other reason to leave the guest without a target may pass, such as a failure or a connectivity rule. */
 function mustStopEverywhere(next: Simulation, resource: string): boolean {
   const isWanted = next.outcome.vms.some(({ id, disabled }) => id === resource && !disabled);
@@ -80,7 +72,7 @@ function mustStopEverywhere(next: Simulation, resource: string): boolean {
 export function decideWaitingDemote(
   next: Simulation,
   { resource, node }: LocalInstance,
-  { held, overdue, has_begun, is_joining, is_early, is_failing_over }: WaitEvidence,
+  { held, overdue, has_begun, is_joining, is_early }: WaitEvidence,
 ): WaitStep {
   const own = next.outcome.nodes.find(({ name }) => name === node);
   const does = (operation: string) => localAction(next, { resource, node }, operation) !== undefined;
@@ -91,8 +83,6 @@ export function decideWaitingDemote(
   if (own?.maintenance) return 'postpone';
   const hasTarget = next.nodesOf(resource).some((one) => one !== node);
   if (!hasTarget && (!has_begun || mustStopEverywhere(next, resource))) return 'demote';
-  // The maintenance would keep that replica from resuming.
-  if (is_failing_over) return 'wait';
   if (next.actions.some((one) => one.operation === 'do_shutdown' || isFencing(one))) return 'postpone';
   const isHolding = is_joining || held.ready.length > 0 || held.gated.some((one) => !overdue.includes(one));
   return isHolding && !is_early ? 'postpone' : 'wait';

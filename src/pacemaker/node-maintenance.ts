@@ -110,6 +110,15 @@ export function releaseMaintenance(holder: Holder, node: string): Promise<void> 
   });
 }
 
+/** The text of a CIB in which only the administrator's maintenance remains. Kemari's must not delay a failover. Pure. */
+export function withoutOwnMaintenance(cib: string): string {
+  const isOwn = (pair: string): boolean =>
+    pair.includes(` name="${ATTRIBUTE}"`) && pair.includes(` value="${OWN_VALUE}"`);
+  return cib.replace(/<status>.*/s, (status) =>
+    status.replace(/<nvpair [^>]*\/>/g, (pair) => (isOwn(pair) ? '' : pair)),
+  );
+}
+
 /**
  * Waits a short time until the CIB shows the wanted state. attrd writes nothing while it elects a new writer. Never throws.
  * @returns whether the CIB shows it

@@ -64,14 +64,12 @@ export async function nextTransition(
   return (await runScheduler(['--run', '--quiet'], timeout_ms, assumed)).graph;
 }
 
-/** The next transition, if `node` could no longer have the Promoted role. */
-export async function transitionWithoutScore(
-  resource: string,
-  node: string,
-  timeout_ms: number,
+/** The next transition after an edit of the CIB's text. */
+export async function transitionAfter(
+  edit: (cib: string) => string,
+  timeout_ms: number = limits.whole_cib_ms,
 ): Promise<TransitionGraph> {
-  const cib = await tool('cibadmin', ['--query'], limits.cib_bytes, timeout_ms);
-  const text = withBannedScore(cib, resource, node);
+  const text = edit(await tool('cibadmin', ['--query'], limits.cib_bytes, timeout_ms));
   return (await runScheduler(['--run', '--quiet'], timeout_ms, undefined, { text })).graph;
 }
 

@@ -1,10 +1,10 @@
 // Finds the configuration changes that do not apply to the running guest. They apply at its next cold boot.
 import { createHash } from 'node:crypto';
-import { rmSync, writeFileSync } from 'node:fs';
 import { readFile, stat, writeFile } from 'node:fs/promises';
 import * as v from 'valibot';
 import { bounded } from '../common/bounded.js';
 import { limits } from '../common/limits.js';
+import { setMarker } from '../common/marker-file.js';
 import type { ResourcePaths } from '../common/paths.js';
 import { readRecord } from './read-record.js';
 import { readSettingsRecord } from './settings-record.js';
@@ -83,13 +83,7 @@ export async function hasEditedDomain(paths: ResourcePaths): Promise<boolean> {
  * @returns false if the marker could not be updated
  */
 export function markEmpty({ empty_marker }: ResourcePaths, isEmpty: boolean): boolean {
-  try {
-    if (isEmpty) writeFileSync(empty_marker, '', { mode: 0o600 });
-    else rmSync(empty_marker, { force: true });
-    return true;
-  } catch {
-    return false;
-  }
+  return setMarker(empty_marker, isEmpty);
 }
 
 /** Returns null unless `path` is a readable file of an acceptable size. */

@@ -6,12 +6,12 @@ import { localAction } from '../../src/fencing/scheduled-steps.js';
 import {
   decideWaitingDemote,
   heldActions,
-  otherPromotions,
   type WaitEvidence,
   type WaitStep,
 } from '../../src/fencing/waiting-demote.js';
+import { withoutOwnMaintenance } from '../../src/pacemaker/node-maintenance.js';
 import type { PendingAction } from '../../src/pacemaker/pending-actions.js';
-import { simulate } from '../../src/pacemaker/simulate.js';
+import { simulate, transitionAfter } from '../../src/pacemaker/simulate.js';
 import { AFTER_STORAGE, CibFile, preferenceXml, STORAGE, testWithPacemaker } from '../fixtures/cib-file.js';
 import { withFailedMonitor } from '../fixtures/timed-out.js';
 
@@ -51,7 +51,6 @@ async function decide(
   const held = heldActions(next, INSTANCE, pending);
   return decideWaitingDemote(next, INSTANCE, {
     ...{ held, overdue: [], has_begun: true, is_joining: false, is_early: false },
-    is_failing_over: false,
     ...(evidence === 'overdue' ? { overdue: held.gated } : evidence),
   });
 }
@@ -207,8 +206,14 @@ testWithPacemaker('two demotes that wait do not keep postponing themselves for e
   expect(await decide('overdue', [{ resource: 'vm2', operation: 'demote', node: 'n1' }])).toBe('wait');
 });
 
-testWithPacemaker('only a failover to this node comes before the maintenance', async () => {
+testWithPacemaker("only the administrator's maintenance keeps another VM from this node", async () => {
   await withMoveOfVm2('n2');
-  expect(otherPromotions(await simulate(MINUTE_MS, 'vm1_demote_0@n1'), INSTANCE)).toEqual(['vm2']);
-  expect([await decide({ is_failing_over: true }), await decide()]).toEqual(['wait', 'postpone']);
+  const promotes = async (lifetime: string, value: string) => {
+    await setAttribute('n1', lifetime, 'maintenance', value);
+    const graph = await transitionAfter(withoutOwnMaintenance);
+    return localAction(graph, { resource: 'vm2', node: 'n1' }, 'promote') !== undefined;
+  };
+  expect(await promotes('reboot', 'true')).toBe(false);
+  expect(await promotes('reboot', 'y')).toBe(true);
+  expect(await promotes('forever', 'y')).toBe(false);
 });

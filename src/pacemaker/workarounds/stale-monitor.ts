@@ -6,7 +6,8 @@
 // No demote follows then, so the monitor must switch the guest over.
 //
 // Pacemaker versions: all. Observed with 2.1.5; no later release is known to differ.
-import { existsSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
+import { setMarker } from '../../common/marker-file.js';
 import type { Environment } from '../../common/paths.js';
 import { metaAttribute } from '../environment.js';
 
@@ -15,22 +16,13 @@ const reloadMarkerOf = (run_dir: string): string => `${run_dir}/reloaded-since-p
 
 /** Records whether Pacemaker's last change of this instance's role was a promotion. Never throws. */
 export function recordPromoted(run_dir: string, isPromoted: boolean): void {
-  try {
-    rmSync(reloadMarkerOf(run_dir), { force: true });
-    if (isPromoted) writeFileSync(markerOf(run_dir), '', { mode: 0o600 });
-    else rmSync(markerOf(run_dir), { force: true });
-  } catch {
-    // The action must not fail for this.
-  }
+  setMarker(reloadMarkerOf(run_dir), false);
+  setMarker(markerOf(run_dir), isPromoted);
 }
 
 /** Records that a reload replaces Pacemaker's record of the promotion. Never throws. */
 export function recordReload(run_dir: string): void {
-  try {
-    writeFileSync(reloadMarkerOf(run_dir), '', { mode: 0o600 });
-  } catch {
-    // The action must not fail for this.
-  }
+  setMarker(reloadMarkerOf(run_dir), true);
 }
 
 /** Whether Pacemaker has promoted this instance, and has neither demoted nor stopped it since. */

@@ -12,8 +12,9 @@ import {
   type HangReport,
 } from '../../fencing/hung-primary.js';
 import { scheduledSteps } from '../../fencing/scheduled-steps.js';
+import { withoutOwnMaintenance } from '../../pacemaker/node-maintenance.js';
 import { pendingActions } from '../../pacemaker/pending-actions.js';
-import { transitionWithoutScore } from '../../pacemaker/simulate.js';
+import { transitionAfter, withBannedScore } from '../../pacemaker/simulate.js';
 import { queryCluster } from '../cluster/snapshot.js';
 import { collectEvidence } from './collect-evidence.js';
 import type { InstanceParts } from './instance-parts.js';
@@ -60,9 +61,11 @@ export class TakeoverOffer {
   ): Promise<string | undefined> {
     const { launch, store, state } = this.#parts;
     const session = state.requireSession();
+    const afterLoss = (cib: string): string =>
+      withoutOwnMaintenance(withBannedScore(cib, launch.resource, primary));
     const [snapshot, graph, pending] = await Promise.all([
       queryCluster(this.#parts, 'others'),
-      transitionWithoutScore(launch.resource, primary, limits.cluster_tool_ms),
+      transitionAfter(afterLoss, limits.cluster_tool_ms),
       store.model.failover_while_busy ? [] : pendingActions(),
       sleep(Math.max(remaining_ms + limits.poll_ms, 0)),
     ]);

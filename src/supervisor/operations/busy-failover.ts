@@ -17,6 +17,7 @@ import { failoverProspect } from '../../fencing/promotion/clearance.js';
 import { scheduledSteps } from '../../fencing/scheduled-steps.js';
 import { isPromotedAfter } from '../../pacemaker/constraints.js';
 import { lastFencings } from '../../pacemaker/fencing-history.js';
+import { withoutOwnMaintenance } from '../../pacemaker/node-maintenance.js';
 import { describeAction, pendingActions, type PendingAction } from '../../pacemaker/pending-actions.js';
 import { controllerState, IDLE } from '../../pacemaker/report-failure.js';
 import {
@@ -26,7 +27,7 @@ import {
   requestFencing,
 } from '../../pacemaker/request-fencing.js';
 import { cibConfiguration, fencingHistory } from '../../pacemaker/tools.js';
-import { nextTransition } from '../../pacemaker/simulate.js';
+import { nextTransition, transitionAfter } from '../../pacemaker/simulate.js';
 import type { GraphAction } from '../../pacemaker/transition-graph.js';
 import { queryFailover } from '../cluster/snapshot.js';
 import { collectEvidence } from '../fencing/collect-evidence.js';
@@ -89,7 +90,9 @@ export class BusyFailover {
     if (clone === undefined || !(needsFencing || is_promotable)) return;
     // The record of an action can outlive it.
     if (((await controllerState()) ?? IDLE) === IDLE) return;
-    const [graph, cib] = await Promise.all([nextTransition(), cibConfiguration()]);
+    const hasMaintenance = [...(evidence.cluster?.nodes.values() ?? [])].some((node) => node.maintenance);
+    const next = hasMaintenance ? transitionAfter(withoutOwnMaintenance) : nextTransition();
+    const [graph, cib] = await Promise.all([next, cibConfiguration()]);
     const { fencings, may_resume } = scheduledSteps(graph, { ...launch, clone }, peer);
     for (const action of fencings) await this.#fence(action, graph.fencing_timeout, cib, engine, waits_for);
     // The graph lacks a pending promote, and the pending start of a group's last member.

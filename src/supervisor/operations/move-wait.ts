@@ -1,17 +1,15 @@
 // The wait of a guest for the replica that it needs to move. It lasts across the demotes that `postponed-demote.ts` repeats.
 // Only a sync in progress begins the wait. After that, the guest also waits through the loss of its sync link or its target.
-import { dirname } from 'node:path';
+import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
-import { pathsOf } from '../../common/paths.js';
-import { withEngine } from '../../engine/client.js';
+import { setMarker } from '../../common/marker-file.js';
 import {
   decideWaitingDemote,
   heldActions,
   NO_ACTIONS,
-  otherPromotions,
   type HeldActions,
   type WaitStep,
 } from '../../fencing/waiting-demote.js';
@@ -27,27 +25,29 @@ interface Decision {
 
 export class MoveWait {
   readonly #parts: InstanceParts;
+  /** Lets a later supervisor continue the wait. */
+  readonly #marker: string;
   /** No time ends the wait, because a maintenance can delay the next demote for hours. */
-  #hasBegun = false;
+  #hasBegun: boolean;
   #overdue: readonly string[] = [];
-  #failoverSeenAt: number | undefined;
 
   constructor(parts: InstanceParts) {
     this.#parts = parts;
+    this.#marker = `${parts.paths.run_dir}/waits-to-move`;
+    this.#hasBegun = existsSync(this.#marker);
     parts.store.on('refreshed', ({ state }) => {
       if (state === 'protected') this.forget();
     });
   }
 
-  /** Continues the wait of an earlier supervisor. */
-  adopt(): void {
-    this.#hasBegun = true;
+  #setBegun(hasBegun: boolean): void {
+    if (hasBegun !== this.#hasBegun) setMarker(this.#marker, hasBegun);
+    this.#hasBegun = hasBegun;
   }
 
   forget(): void {
-    this.#hasBegun = false;
+    this.#setBegun(false);
     this.#overdue = [];
-    this.#failoverSeenAt = undefined;
   }
 
   /**
@@ -88,7 +88,7 @@ export class MoveWait {
     if ((state !== 'syncing' && !isInterrupted) || store.isIn('stop'))
       return { step: 'demote', held: NO_ACTIONS };
     store.update({ move_wait: store.model.move_wait ?? 'in-demote' });
-    if (state === 'syncing' && !isPostponed) this.#hasBegun = true;
+    if (state === 'syncing' && !isPostponed) this.#setBegun(true);
     try {
       const [next, pending] = await Promise.all([
         simulate(timeout_ms, `${launch.resource}_demote_0@${launch.node}`),
@@ -98,27 +98,11 @@ export class MoveWait {
       // A node that runs only Corosync is pending too.
       const is_joining =
         next.outcome.nodes.some((node) => node.pending) && (await controllerState()) === JOINING;
-      const is_failing_over = await this.#awaitsFailover(otherPromotions(next, launch));
-      const evidence = { held, overdue: this.#overdue, has_begun, is_joining, is_early, is_failing_over };
+      const evidence = { held, overdue: this.#overdue, has_begun, is_joining, is_early };
       return { step: decideWaitingDemote(next, launch, evidence), held };
     } catch (error) {
       log.warn(`failed to ask the scheduler whether the guest must still move: ${messageOf(error)}`);
       return { step: 'wait', held: NO_ACTIONS };
     }
-  }
-
-  /** Whether one of the VMs has a replica here that has lost its primary. Such a failover gets a limited time. */
-  async #awaitsFailover(resources: readonly string[]): Promise<boolean> {
-    const env = { KEMARI_RUN_DIR: dirname(this.#parts.paths.run_dir) };
-    const hasLostPrimary = async (resource: string): Promise<boolean> => {
-      const { state, peer } = await withEngine(pathsOf(resource, env).engine_socket, (engine) =>
-        engine.status(),
-      );
-      return state === 'in-sync' && (!peer.connected || peer.silent);
-    };
-    // Other promotable resources have no engine.
-    const results = await Promise.all(resources.map((one) => hasLostPrimary(one).catch(() => false)));
-    this.#failoverSeenAt = results.includes(true) ? (this.#failoverSeenAt ?? monotonic()) : undefined;
-    return monotonic() < (this.#failoverSeenAt ?? -Infinity) + limits.postpone_failover_ms;
   }
 }

@@ -40,9 +40,7 @@ export class PostponedDemote {
   constructor(parts: InstanceParts) {
     this.#parts = parts;
     this.#wait = new MoveWait(parts);
-    if (maintenanceLease(parts.paths) === undefined) return;
-    this.#wait.adopt();
-    this.#markPostponed();
+    if (maintenanceLease(parts.paths) !== undefined) this.#markPostponed();
   }
 
   /**
@@ -124,7 +122,10 @@ export class PostponedDemote {
       const state = observation?.engine?.state;
       const isPromote = (one: PendingAction) =>
         one.resource === launch.resource && one.operation === 'promote';
-      if (phase === 'running' && state !== 'ended' && !is_engine_hung && monotonic() < this.#endsAt) {
+      const isAlive = phase === 'running' && state !== 'ended' && !is_engine_hung;
+      // Without the probe, Pacemaker could take the instance for stopped, and stop its storage.
+      if (isAlive && monotonic() >= this.#endsAt) await requestProbe(launch.resource, launch.node);
+      else if (isAlive) {
         // If the sync ends before the probe, Pacemaker promotes the replica. That promote waits for the switchover.
         if (state === 'protected' && (await pendingActions()).some(isPromote)) return true;
         await holdMaintenance(paths, launch.node);

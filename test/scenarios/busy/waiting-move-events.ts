@@ -6,6 +6,7 @@ import { limits } from '../../../src/common/limits.js';
 import type { ProcessRecord } from '../../../src/state/process-record.js';
 import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
 import { createCommand } from '../../lab/kemari/resource.js';
+import { duringSlowAction } from '../../lab/slow-action.js';
 import { loadThresholdApplied } from '../../lab/throttle.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
@@ -90,6 +91,7 @@ export function waitingMoveEvents(debian?: string): void {
     await timed(what, async () => (await second.engine(to)).role === 'primary');
     await second.promotedOn(to);
     await second.state(to, ['protected'], POLL.timeout);
+    await run('cibadmin --delete --xpath "//rsc_location[@id=\'second\']"');
   }
 
   async function moveSecondAndBack(): Promise<void> {
@@ -228,9 +230,23 @@ export function waitingMoveEvents(debian?: string): void {
     await moveSecondAndBack();
   });
 
+  test.for(['from', 'to'])('another VM fails over %s the node during a long maintenance', async (way) => {
+    const [from, to] = way === 'from' ? [primary, target] : [target, primary];
+    if ((await second.protected()) !== from) await moveSecond(from, 'the return of vm2');
+    const record = await run('cat /run/kemari/vm2/processes.json', from);
+    await duringSlowAction(guest.lab, target, async () => {
+      expect(await isInMaintenance()).toBe(true);
+      await run(`kill -KILL ${(JSON.parse(record) as ProcessRecord).qemu?.pid}`, from);
+      await timed(`the failover to ${to}`, async () => (await second.engine(to)).role === 'primary');
+      expect(await isInMaintenance()).toBe(true);
+    });
+    await second.promotedOn(to);
+    await second.state(to, ['protected'], POLL.timeout);
+    await expectWaiting();
+  });
+
   test('two guests wait on one node, each moves after its sync, and no maintenance remains', async () => {
     if ((await second.protected()) !== primary) await moveSecond(primary, 'the return of vm2');
-    await run('cibadmin --delete --xpath "//rsc_location[@id=\'second\']"');
     await run('crm_resource --resource vm2 --set-parameter resync_rate --parameter-value 1');
     await expect.poll(async () => (await second.engine(primary)).tuning.resync_mib_per_s, POLL).toBe(1);
     await run(`pcs resource ban vm2-clone ${target}`);

@@ -1,6 +1,8 @@
 // The steps of a supervisor that finds the lease of a postponement.
 import { pino } from 'pino';
 import { expect, test, vi } from 'vitest';
+import { monotonic } from '../../../src/common/clock.js';
+import { limits } from '../../../src/common/limits.js';
 import { clusterView } from '../../../src/pacemaker/dc-query.js';
 import {
   holdMaintenance,
@@ -11,6 +13,7 @@ import { pendingActions } from '../../../src/pacemaker/pending-actions.js';
 import { controllerState, IDLE, requestProbe } from '../../../src/pacemaker/report-failure.js';
 import { PostponedDemote } from '../../../src/supervisor/operations/postponed-demote.js';
 
+vi.mock('../../../src/common/clock.js');
 vi.mock('../../../src/pacemaker/dc-query.js');
 vi.mock('../../../src/pacemaker/node-maintenance.js');
 vi.mock('../../../src/pacemaker/pending-actions.js');
@@ -19,6 +22,7 @@ vi.mock('../../../src/pacemaker/report-failure.js');
 const PENDING = {
   idle: [],
   busy: [],
+  'busy for too long': [],
   promoting: [{ resource: 'vm1', operation: 'promote', node: 'n2' }],
 };
 
@@ -28,6 +32,7 @@ test.for([
   ['syncing', 'unclear', 'idle', 'hold,probe'],
   ['syncing', 'unknown', 'idle', 'hold'],
   ['syncing', 'promoted', 'busy', 'hold'],
+  ['syncing', 'stopped', 'busy for too long', 'probe,end'],
   ['syncing', 'promoted', 'idle', 'hold,end'],
   ['protected', 'unpromoted', 'promoting', 'demote'],
   ['parked', 'unpromoted', 'idle', 'hold,end'],
@@ -44,8 +49,12 @@ test.for([
     const model = { phase: 'running', observation: { engine: { state } } };
     const store = { model, on: () => undefined, update: (change: object) => Object.assign(model, change) };
     const launch = { resource: 'vm1', node: 'n1', peers: ['n2'] };
+    const [paths, log] = [{ run_dir: '/nonexistent' }, pino({ enabled: false })];
+    vi.mocked(monotonic).mockReturnValue(0);
+    const postponed = new PostponedDemote({ launch, paths, store, log } as never);
+    if (pacemaker === 'busy for too long') vi.mocked(monotonic).mockReturnValue(limits.postpone_ms);
     const steps = {
-      demote: await new PostponedDemote({ launch, store, log: pino({ enabled: false }) } as never).step(),
+      demote: await postponed.step(),
       hold: vi.mocked(holdMaintenance).mock.calls.length > 0,
       probe: vi.mocked(requestProbe).mock.calls.length > 0,
       end: vi.mocked(releaseMaintenance).mock.calls.length > 0,
