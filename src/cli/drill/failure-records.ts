@@ -45,8 +45,9 @@ function cleanup(resource: string, node: string, operation: string): CommandLine
     '--interval',
     `${interval_ms}ms`,
   ];
-  // Without --force, the cleanup covers all members of the clone.
-  return ['crm_resource', '--cleanup', '--force', ...which];
+  // With --force, crm_resource takes the clone's first instance. It then clears the fail count on any node, but the failed
+  // action only on the node of that instance (clear_rsc_failures in 2.1.5 and 3.0.0).
+  return ['crm_resource', '--cleanup', ...which];
 }
 
 /** The supervisor reports the kill as `asyncmon`, unless a monitor finds it first. A fencing leaves no fail count. Pure. */

@@ -27,7 +27,7 @@ function records(n1: Attributes = {}, n2: Attributes = {}): FailureRecords {
 const commands = (before: FailureRecords, now: FailureRecords, plan = KILL) =>
   cleanupCommands(plan, before, now).map((command) => command.join(' '));
 const cleanup = (node: string, operation: string, interval: string) =>
-  `crm_resource --cleanup --force --resource vm1 --node ${node} --operation ${operation} --interval ${interval}`;
+  `crm_resource --cleanup --resource vm1 --node ${node} --operation ${operation} --interval ${interval}`;
 const FORGET = 'attrd_updater -n kemari-failure-vm1 -N n1 -D';
 
 test('the cleanup names the operation that recorded the kill', () => {

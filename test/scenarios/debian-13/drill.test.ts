@@ -1,0 +1,3 @@
+import { drillScenarios } from '../witness/drill.js';
+
+drillScenarios('trixie');

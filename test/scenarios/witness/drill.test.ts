@@ -1,0 +1,3 @@
+import { drillScenarios } from './drill.js';
+
+drillScenarios();
