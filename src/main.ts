@@ -20,17 +20,7 @@ async function run(argv: readonly string[]): Promise<number> {
   switch (name) {
     case 'monitor':
       return await reportErrors(async () =>
-        (await import('./actions/monitor/index.js')).monitor(process.env, {
-          monitorFallback: async (...known) => await (await program()).monitorFallback(...known),
-          spawnRestart: async (env) => {
-            await (await program()).spawnRestart(env);
-          },
-          demoteInMonitor: async (env) => {
-            await (await program()).demoteInMonitor(env);
-          },
-          monitorDeep: async (env) => await (await program()).monitorDeep(env),
-          monitorUnstarted: async (env) => await (await program()).monitorUnstarted(env),
-        }),
+        (await import('./actions/monitor/index.js')).monitor(process.env, program),
       );
     case 'meta-data':
       return await reportErrors(async () => (await import('./actions/meta-data.js')).metaData());

@@ -151,7 +151,10 @@ export class Supervisor {
       case 'stop':
         // The stop replaces the phase that tells of a failure.
         this.#reporter.reportFailure();
-        await this.#stopper.stop(request.shutdown_ms, request.shutdown_mode ?? 'acpi');
+        await Promise.all([
+          state.cleanup.discountPowerOff(state.local),
+          this.#stopper.stop(request.shutdown_ms, request.shutdown_mode ?? 'acpi'),
+        ]);
         break;
       case 'force-boot':
         await state.queue.run(async () => {

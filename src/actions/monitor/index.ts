@@ -3,7 +3,12 @@
 // A recurring monitor asks the supervisor and calls no cluster tool, because a slow cluster must not fail a healthy guest. While
 // the guest is protected, the supervisor itself queries the cluster only every 30 s.
 import { existsSync } from 'node:fs';
-import { forgetDegraded, isFirstDegraded } from '../../pacemaker/workarounds/degraded-monitors.js';
+import {
+  forgetDegraded,
+  isFirstDegraded,
+  markMonitor,
+  NOT_RUNNING,
+} from '../../pacemaker/workarounds/degraded-monitors.js';
 import {
   actionBudget,
   checkLevel,
@@ -57,12 +62,12 @@ const STATUS = { command: 'status' } as const;
 const PROBE = { command: 'status', probe: true } as const;
 
 /** Runs every few seconds, so it imports few modules and sends a single request. */
-export async function monitor(env: Environment, handlers: MonitorHandlers): Promise<number> {
+export async function monitor(env: Environment, load: () => Promise<MonitorHandlers>): Promise<number> {
   const paths = pathsIfStartable(env);
   if (paths && (await isStartDeferred(paths))) return exitCode.ok;
-  if (!paths || !wasStarted(paths)) return await handlers.monitorUnstarted(env);
+  if (!paths || !wasStarted(paths)) return await (await load()).monitorUnstarted(env);
   const lacksDemote = isRecurring(env) && isDemoteOmitted(env, paths.run_dir);
-  if (checkLevel(env) >= QEMU_LEVEL && !lacksDemote) return await handlers.monitorDeep(env);
+  if (checkLevel(env) >= QEMU_LEVEL && !lacksDemote) return await (await load()).monitorDeep(env);
   if (isRecurring(env)) recordParameters(paths.run_dir, env);
   const budget = Math.min(actionBudget(env), limits.monitor_ms);
   let status;
@@ -71,11 +76,11 @@ export async function monitor(env: Environment, handlers: MonitorHandlers): Prom
     status = readStatus(await askSupervisor(paths.supervisor_socket, request, budget));
   } catch (error) {
     const { code, message } = toAgentError(error, 'engine-failed');
-    return await handlers.monitorFallback(env, { code, message });
+    return await (await load()).monitorFallback(env, { code, message });
   }
-  if (status.details.restart_due === true && isRecurring(env)) await handlers.spawnRestart(env);
+  if (status.details.restart_due === true && isRecurring(env)) await (await load()).spawnRestart(env);
   if (status.monitor.code === exitCode.promoted && lacksDemote) {
-    await handlers.demoteInMonitor(env);
+    await (await load()).demoteInMonitor(env);
     return exitCode.ok;
   }
   return reportMonitorResult(status.monitor, env);
@@ -97,6 +102,8 @@ export function reportMonitorResult(found: MonitorResult, env: Environment): num
   if (paths && recurring && found.code === exitCode.promoted && expectsUnpromoted(env)) return exitCode.ok;
   const code = recurring ? recurringCode(found, env) : found.code;
   if (paths && !recurring) forgetDegraded(paths.run_dir);
+  if (paths && recurring && code === exitCode.not_running)
+    markMonitor(paths.run_dir, NOT_RUNNING, intervalOf(env));
   const healthy =
     code === exitCode.ok || code === exitCode.promoted || (code === exitCode.not_running && !recurring);
   if (!healthy && found.reason) writeExitReason(found.reason);

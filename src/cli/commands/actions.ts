@@ -14,7 +14,9 @@ export const actionCommands: readonly Command[] = [
         import('../../actions/restart-instance.js'),
         import('../../actions/demote.js'),
       ]);
-      return await monitor(env, { ...fallback, ...deep, spawnRestart, demoteInMonitor });
+      return await monitor(env, () =>
+        Promise.resolve({ ...fallback, ...deep, spawnRestart, demoteInMonitor }),
+      );
     },
   },
   {

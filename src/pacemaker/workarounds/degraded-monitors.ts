@@ -4,21 +4,29 @@
 // the instance counts as possibly active. With more nodes than instances, every transition then restarts another
 // instance. Since 2.1.7, `crm_resource --wait` also hangs.
 //
-// The first monitor after a demote hides a power-off of the guest for the same reason.
+// The first monitor after a demote hides a power-off of the guest for the same reason. Each monitor that then reports it
+// leaves a marker too, for `power-off-count.ts`.
 //
 // Pacemaker versions: all. Observed with 2.1.5 and 3.0.0.
 import { closeSync, openSync, readdirSync, rmSync } from 'node:fs';
 
 const PREFIX = 'degraded-';
+/** The marker of a monitor that has reported "not running". The monitor's interval follows. */
+export const NOT_RUNNING = 'not-running-';
 
-/** Records a degraded result for the monitor with this interval. Returns true the first time. */
-export function isFirstDegraded(run_dir: string, interval: string): boolean {
+/** Creates a marker for the monitor with this interval. Returns true if it is new. Never throws. */
+export function markMonitor(run_dir: string, prefix: string, interval: string): boolean {
   try {
-    closeSync(openSync(`${run_dir}/${PREFIX}${interval.replace(/\D/g, '')}`, 'wx', 0o600));
+    closeSync(openSync(`${run_dir}/${prefix}${interval.replace(/\D/g, '')}`, 'wx', 0o600));
     return true;
   } catch {
     return false;
   }
+}
+
+/** Records a degraded result for the monitor with this interval. Returns true the first time. */
+export function isFirstDegraded(run_dir: string, interval: string): boolean {
+  return markMonitor(run_dir, PREFIX, interval);
 }
 
 /**

@@ -7,9 +7,10 @@
 // Pacemaker versions: all.
 import { limits } from '../../common/limits.js';
 import { parseCib } from '../cib.js';
+import { hasFiniteThreshold, lowerFailCount } from '../fail-count.js';
 import { ToolTimeoutError } from '../growing-timeout.js';
-import { INFINITY, parseScore, readResourceSettings } from '../resource-settings.js';
-import { cibConfiguration, queryAttribute, setAttribute, tool } from '../tools.js';
+import { readResourceSettings } from '../resource-settings.js';
+import { cibConfiguration, tool } from '../tools.js';
 
 /** PCMK_EXEC_TIMEOUT. */
 const TIMED_OUT = 2;
@@ -42,12 +43,6 @@ export async function timedOutAction(
  * @returns whether the count has changed
  */
 export async function discountTimeout(resource: string, node: string, action: string): Promise<boolean> {
-  const name = `fail-count-${resource}#${action}`;
-  const count = parseScore(await queryAttribute(name, node));
-  if (count < 1 || count >= INFINITY) return false;
   const vm = readResourceSettings(await cibConfiguration(), resource);
-  const threshold = parseScore(vm?.meta('migration-threshold'));
-  if (threshold < 1 || threshold >= INFINITY) return false;
-  await setAttribute(name, node, String(count - 1), limits.cluster_tool_max_ms);
-  return true;
+  return vm !== undefined && hasFiniteThreshold(vm) && (await lowerFailCount(resource, node, action));
 }

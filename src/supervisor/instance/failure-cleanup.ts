@@ -1,3 +1,4 @@
+import { bounded } from '../../common/bounded.js';
 import { monotonic } from '../../common/clock.js';
 import { messageOf, toAgentError, type AgentError } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
@@ -12,6 +13,7 @@ import { destroyXenDomains } from '../process/xen-domains.js';
 import { markAsXenGuest } from '../process/xen-marker.js';
 import type { SupervisorParts } from '../cluster/parts.js';
 import { controllerState, reportFailure } from '../../pacemaker/report-failure.js';
+import { discountPowerOff } from '../../pacemaker/workarounds/power-off-count.js';
 
 /** Cleans up after an engine failure: kills the remaining processes and Xen domains, and reports the failure to Pacemaker. */
 export class FailureCleanup {
@@ -104,6 +106,17 @@ export class FailureCleanup {
     if (this.domainError) throw this.domainError;
     if (mayWriteLate) throw lateWritesError(this.#parts.launch.resource);
     this.#isDemoted ||= wasPromoted;
+  }
+
+  /** Takes a power-off of the guest off the fail count. Runs beside the stop. Never throws. */
+  async discountPowerOff({ seen }: Pick<LocalEngine, 'seen'>): Promise<void> {
+    const { launch, paths, store, log } = this.#parts;
+    if (store.model.phase !== 'running' || seen?.state !== 'ended') return;
+    const discount = discountPowerOff(launch.resource, launch.node, paths.run_dir);
+    await bounded('lowering the fail count', discount, 2 * limits.cluster_tool_ms).catch((error: unknown) => {
+      const message = `failed to take the power-off off the fail count; run: pcs resource cleanup ${launch.resource}`;
+      log.warn({ error: messageOf(error) }, message);
+    });
   }
 
   /** Schedules the report, once. A secondary reports when it fails, and a primary after its demote. */

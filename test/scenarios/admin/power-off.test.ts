@@ -1,0 +1,3 @@
+import { powerOffScenarios } from './power-off.js';
+
+powerOffScenarios();

@@ -1,0 +1,3 @@
+import { powerOffScenarios } from '../admin/power-off.js';
+
+powerOffScenarios('trixie');
