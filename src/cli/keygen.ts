@@ -14,6 +14,7 @@ export interface KeygenOptions {
 const SYNC_ADVICE = [
   'Keep the key secret: anyone who has it can impersonate a node, and read or modify the guests.',
   'Each new connection reads the file again, so replacing the key needs no restart.',
+  'Until both nodes have the same key, "kemari status --check" fails.',
 ];
 const WITNESS_ADVICE = [
   "Then run on the witness's machine:",

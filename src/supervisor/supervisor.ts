@@ -110,7 +110,9 @@ export class Supervisor {
       arming: () => witness.armer.step(),
       network: () => state.network.query(),
       settings: () => this.#settings.reconcile(limits.shared_answer_ms),
-      next_boot: () => nextBoot.check(),
+      next_boot: async () => {
+        await Promise.all([nextBoot.check(), this.#settings.checkReconnect()]);
+      },
       media: () => media.check(),
       verify: () => attributes.verifyNext(),
       probe_record: () => checkProbeRecord(parts),
@@ -208,7 +210,10 @@ export class Supervisor {
     if (store.model.phase !== 'running') return;
     this.#hazards.tick(state.local.seen);
     void this.#avoider.tick(this.#hazards.delay);
-    if (!store.isIn('promote')) this.#settings.checkParameters();
+    if (!store.isIn('promote')) {
+      this.#settings.checkParameters();
+      void this.#settings.checkKey();
+    }
     // A demote occupies the queue and may be waiting for these steps.
     if (store.isIn('demote')) {
       this.#demoter.persistSoon();

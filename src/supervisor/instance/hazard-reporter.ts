@@ -9,12 +9,20 @@ import { describeDelay, ReplyDelay, type Delay } from '../health/reply-delay.js'
 import type { ReplicaWatch } from '../health/replica-watch.js';
 import { DirectoryProbe } from '../health/directory-probe.js';
 import { attributeText } from '../model/condition.js';
+import { pairedEngine, type Model } from '../model/model.js';
 
 const EJECTED: HostHazard = {
   reason:
     'the guest has ejected a PCI device, such as a disk or an interface, and a reboot does not bring it back',
   cause: { code: 'device-ejected' },
 };
+
+/** The finding applies only to the connection during which it was made. */
+function reconnectFinding(model: Model): HostHazard | undefined {
+  const found = model.next_boot?.reconnect;
+  if (!found || found.connections !== pairedEngine(model)?.peer.connections) return undefined;
+  return { reason: found.reason, cause: found.cause };
+}
 
 /** Reports what is wrong with this host or with the secondary although the guest may be protected. */
 export class HazardReporter {
@@ -66,13 +74,18 @@ export class HazardReporter {
 
   /** The findings expire when the instance loses the guest or its replica. */
   #nextBootHazards(): HostHazard[] {
-    const { next_boot, observation, port_trouble } = this.#parts.store.model;
+    const { model } = this.#parts.store;
+    const { next_boot, observation, port_trouble } = model;
     const state = observation?.engine?.state;
     if (!next_boot || !(runsGuest(state) || state === 'in-sync')) return [];
     // A start needs the disks and the guest's network too. Their own checks name the better remedies.
     const start = (this.#needs.lack ?? this.#needs.problem ?? port_trouble) ? undefined : next_boot.start;
     const peers = state === 'protected' ? next_boot.peers : undefined;
-    return [start ?? next_boot.medium, next_boot.records, peers].filter((one) => one !== undefined);
+    // A start needs a usable key too, so one cause would otherwise give two hazards.
+    const reconnect = start ? undefined : reconnectFinding(model);
+    return [start ?? next_boot.medium, next_boot.records, peers, reconnect].filter(
+      (one) => one !== undefined,
+    );
   }
 
   #hazards(peer: string): HostHazard[] {

@@ -45,9 +45,12 @@ export interface Model {
   readonly is_score_dropped?: boolean;
   /** It persists after a switchover. Two unhealthy hosts would otherwise pass the guest back and forth. */
   readonly host_warning?: string | null;
-  /** The findings of `boot/next-boot.ts`. */
+  /** The findings of `boot/next-boot.ts` and of `settings/reconnect-check.ts`. */
   readonly next_boot?: Readonly<
-    Partial<Record<'start' | 'records' | 'medium' | 'peers', Problem | undefined>>
+    Partial<Record<'start' | 'records' | 'medium' | 'peers', Problem | undefined>> & {
+      /** `connections` is the engine's count at the time. A later connection disproves the finding. */
+      reconnect?: (Problem & { readonly connections: number }) | undefined;
+    }
   >;
   /** The ID of the resource's clone, once the supervisor has read the CIB. */
   readonly clone?: string;
@@ -137,6 +140,13 @@ export function initialModel(now: number): Model {
 /** The engine is running and no stop is pending, so new work may start. */
 export function isActive({ phase, operations }: Model): boolean {
   return phase === 'running' && !operations.includes('stop');
+}
+
+/** The engine's status, if it has the guest or a complete replica, and hears the other node of that pair. */
+export function pairedEngine({ observation }: Model): EngineStatus | undefined {
+  const engine = observation?.engine;
+  if (engine?.state !== 'protected' && engine?.state !== 'in-sync') return undefined;
+  return engine.peer.connected && !engine.peer.silent ? engine : undefined;
 }
 
 /** The instance has a replica, and does not hear its primary. */

@@ -15,6 +15,11 @@ const publishedSettings = v.object({
   /** The cold-boot parameters that must be equal on both nodes of a guest. */
   shared: v.array(v.string()),
   domain: v.fallback(v.optional(domainState), undefined),
+  /**
+   * What the instance presents in its next handshake: the fingerprint of its public key, or `plain`. The engine logs that
+   * fingerprint too. Missing if the key is unusable, and for an instance of release 0.8.0.
+   */
+  credential: v.optional(v.string()),
   /** Always true. Without it, a peer of release 0.8.0 reports a false hazard about the Hyper-V clock. */
   vcpu_records: v.optional(v.boolean()),
 });

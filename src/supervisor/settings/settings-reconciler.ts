@@ -17,10 +17,12 @@ import { readSettingsRecord, writeSettingsRecord, type SettingsRecord } from '..
 import type { ResourceState } from '../instance/resource-state.js';
 import { withholdsPeers } from '../model/protection-switch.js';
 import { applySettings } from './apply-settings.js';
+import { CredentialWatch } from './credential-watch.js';
 import { bootsDifferently, lagsBehind } from './decide-peers.js';
 import { DomainWatch } from './domain-watch.js';
 import { LiveEngine } from './live-engine.js';
 import { guestInstance, queryInstances, type Instances, type PublishedSettings } from './peer-settings.js';
+import { ReconnectCheck } from './reconnect-check.js';
 import type { SupervisorParts } from '../cluster/parts.js';
 import type { WitnessCoordinator } from '../witness/witness-coordinator.js';
 
@@ -33,6 +35,8 @@ export class SettingsReconciler {
   readonly #state: ResourceState;
   readonly #engine: LiveEngine;
   readonly #domain: DomainWatch;
+  readonly #credential = new CredentialWatch();
+  readonly #reconnect: ReconnectCheck;
   readonly #witness: WitnessCoordinator;
   readonly #queue = new SerialQueue();
   /** The state directory may hang, so its writes do not block a pass. */
@@ -53,6 +57,7 @@ export class SettingsReconciler {
     this.#state = state;
     this.#engine = new LiveEngine(parts);
     this.#domain = new DomainWatch(parts.paths, parts.log);
+    this.#reconnect = new ReconnectCheck(parts);
   }
 
   /** Why the first rejected parameter change is not in effect. */
@@ -87,6 +92,16 @@ export class SettingsReconciler {
   /** Publishes an edit of the domain XML without delay. An empty instance needs that, because another node may boot the guest. */
   async checkDomain(): Promise<void> {
     if ((await this.#domain.hasChanged()) && this.#queue.idle) await this.reconcile();
+  }
+
+  /** Applies and publishes a change of the key file without delay, so that the check does not pass with different keys. */
+  async checkKey(): Promise<void> {
+    if ((await this.#credential.hasChanged()) && this.#queue.idle) await this.reconcile();
+  }
+
+  /** See {@link ReconnectCheck}. Never throws. */
+  checkReconnect(): Promise<void> {
+    return this.#reconnect.run();
   }
 
   /** Runs one pass. Never throws. */
@@ -136,8 +151,13 @@ export class SettingsReconciler {
       guest?.role === 'primary' &&
       guest.settings !== undefined &&
       (bootsDifferently(launch.resource, own, guest.settings) || lagsBehind(own, guest.settings));
+    const credential = await this.#credential.read((await this.#engine.spec()).transport);
     const published = { listen: applied.ends.listen, values: applied.values, shared, domain };
-    await this.#publish({ ...published, vcpu_records: true }, instances);
+    await this.#publish(
+      { ...published, ...('value' in credential && { credential: credential.value }), vcpu_records: true },
+      instances,
+    );
+    this.#reconnect.see({ credential, ends: applied.ends });
     await this.#save(await this.#checkPending(applied, configured));
     store.update({ has_pending_settings: domain === 'edited' || Boolean(this.#record?.pending.length) });
     // A reload must not wait for name lookups or for a witness.

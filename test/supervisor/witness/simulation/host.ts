@@ -111,7 +111,8 @@ export function mockHosts(hosts: Readonly<Record<NodeName, Host>>, disk: Disk): 
       await journal.configure(disk === 'journal' ? 64 : 0);
       await witness.configure(valuesOf('vm1', { witness: 'w' }));
     };
-    return { reconcile, checkParameters: () => undefined, checkDomain: () => undefined };
+    const skip = (): undefined => undefined;
+    return { reconcile, checkParameters: skip, checkDomain: skip, checkKey: skip, checkReconnect: skip };
   }
   vi.spyOn(settings, 'SettingsReconciler').mockImplementation(reconciler);
 }

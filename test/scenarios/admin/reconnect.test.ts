@@ -1,0 +1,3 @@
+import { reconnectScenarios } from './reconnect.js';
+
+reconnectScenarios();

@@ -1,0 +1,3 @@
+import { reconnectScenarios } from '../admin/reconnect.js';
+
+reconnectScenarios('trixie');
