@@ -9,7 +9,10 @@ import { SECRETS_DIR } from '../domain/secret.js';
 import type { Disk, Vm } from '../domain/vm.js';
 import { readDiskFacts } from '../host/disk-facts.js';
 import { isLocalFileSystem, isOnDrbd, mountContaining } from '../host/mounts.js';
+import { cibConfiguration } from '../pacemaker/tools.js';
 import type { Chain } from '../resolve/backing-chain.js';
+import { NO_TUNING, tuningArguments, tuningRisks } from '../tune/missing-tuning.js';
+import { tuningForNewVm } from './new-vm-tuning.js';
 
 export interface Imported {
   readonly vm: Vm;
@@ -26,6 +29,9 @@ export interface Imported {
 
 /** `local`: a writable image on a file system that the other node cannot share. */
 type Storage = 'drbd' | 'local' | 'other';
+
+const UNKNOWN_TUNING =
+  'This host cannot read the cluster. If that is tuned, run kemari doctor afterwards: it names the settings that the VM lacks.';
 
 export function defaultPath(name: string): string {
   return `/etc/kemari/${name}.xml`;
@@ -101,10 +107,16 @@ export async function nextSteps({
   const modes = disks
     .filter(({ disk, storage }) => storage !== 'other' && !disk.read_only)
     .map(({ disk }) => `${disk.name}:replicated`);
+  // The host that runs the import need not be a cluster node.
+  const cib = await cibConfiguration().catch(() => undefined);
+  const tuning = cib
+    ? await tuningForNewVm(cib, vm, resource, { config: path, disk_mode: modes.join(';') })
+    : NO_TUNING;
   const parameters = [
     ...(path === defaultPath(resource) ? [] : [`config=${shellWord(path)}`]),
     ...(modes.length === 0 ? [] : [`disk_mode=${shellWord(modes.join(';'))}`]),
     ...(allowed.qemu_commandline === true ? ['allow_qemu_commandline=true'] : []),
+    ...tuningArguments(tuning).map(shellWord),
   ];
   // A blank image has no base.
   const startsBlank = (name: string) =>
@@ -135,6 +147,7 @@ export async function nextSteps({
         (store) =>
           `If the node that did not run the VM last has its own copy of ${store}, move that copy away.`,
       ),
+    ...(cib ? tuningRisks(tuning) : [UNKNOWN_TUNING]),
     ...(vm.xen ? leaveXen(vm) : leaveLibvirt(vm, hadTpm)),
     'Then run:',
     `  scp -p ${shellWord(path)} root@OTHER-NODE:${shellWord(path)}`,

@@ -6,10 +6,8 @@ import { bounded } from '../common/bounded.js';
 import { messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { descendants, type Element } from '../common/xml.js';
-import { locateStores } from '../config/device-store.js';
-import { journalObstacle, sharedDiskWait } from '../config/journal-obstacle.js';
+import { diskWaitOf, type DiskWait } from '../config/disk-wait.js';
 import { readVm } from '../config/read-config.js';
-import { replicatedDisks, sharedDisks } from '../config/replicated-disks.js';
 import { readSettings, type VmSettings } from '../doctor/settings.js';
 import { isYes, nodeNamesById } from '../pacemaker/cib.js';
 import { parseCmap } from '../pacemaker/corosync-links.js';
@@ -22,6 +20,7 @@ import { corosyncMap, fencingHistory, queryAttributes } from '../pacemaker/tools
 import { parseWitnessReport } from '../state/witness-attribute.js';
 import type { GapEvidence, TuneEvidence, VmEvidence, WitnessSearch } from '../tune/evidence.js';
 import { fenceTimeOf } from '../tune/fence-time.js';
+import { hasWitness } from '../tune/missing-tuning.js';
 import { WitnessClient } from '../witness/client.js';
 import { findWitnessHosts, votersOf, type Voter } from '../witness/hosts.js';
 import { readWitnessKey, witnessKeyPath } from '../witness/key.js';
@@ -83,7 +82,7 @@ async function readEnd(path: string): Promise<string> {
 }
 
 async function inspectVm(cib: Element, vm: VmSettings): Promise<VmEvidence> {
-  const has_witness = /[^\s;,]/.test(vm.environment['OCF_RESKEY_witness'] ?? '');
+  const has_witness = hasWitness(vm);
   const values = has_witness ? [...(await queryAttributes(attributeName('witness', vm.id))).values()] : [];
   const reports = values.flatMap((text) => parseWitnessReport(text) ?? []);
   return {
@@ -94,29 +93,18 @@ async function inspectVm(cib: Element, vm: VmSettings): Promise<VmEvidence> {
       ? undefined
       : (reports.find(({ reason }) => reason !== null)?.reason ?? undefined),
     // Storage that hangs must not block the command.
-    ...(await bounded(`reading the domain of ${vm.id}`, diskWaitOf(vm), limits.cluster_tool_ms).catch(
+    ...(await bounded(`reading the domain of ${vm.id}`, readDiskWait(vm), limits.cluster_tool_ms).catch(
       (error: unknown) => ({ disk_wait: `its disks are unknown (${messageOf(error)})` }),
     )),
   };
 }
 
-async function diskWaitOf({
-  environment,
-}: VmSettings): Promise<Pick<VmEvidence, 'disk_wait' | 'lacks_journal'>> {
+async function readDiskWait({ environment }: VmSettings): Promise<DiskWait> {
   const values = readParameters(environment);
-  const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
-  const replicated = replicatedDisks(vm, values);
-  const stores = (await locateStores(vm, values)).filter(({ mode }) => mode !== 'replicated');
-  const [shared] = [...sharedDisks(vm, replicated), ...stores.map(({ path }) => path)];
-  if (shared === undefined) return { disk_wait: undefined };
-  if (vm.xen) return { disk_wait: sharedDiskWait(shared) };
-  if (values.boot_elsewhere)
-    return { disk_wait: `${sharedDiskWait(shared)}, and boot_elsewhere=true excludes a failover journal` };
-  const obstacle = await journalObstacle(
-    vm.disks.filter((one) => !one.read_only && !replicated.has(one.name)),
+  return await diskWaitOf(
+    await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline }),
+    values,
   );
-  if (obstacle !== undefined || values.failover_journal_mib > 0) return { disk_wait: obstacle };
-  return { disk_wait: sharedDiskWait(shared), lacks_journal: true };
 }
 
 /** Finds the voters that answer as a witness, and compares the VM's parameter `witness` with the quorum device. Never throws. */

@@ -1,3 +1,4 @@
+import type { DiskWait } from '../config/disk-wait.js';
 import type { ClusterSettings } from '../doctor/settings.js';
 import type { FencingWait } from '../pacemaker/early-promotion.js';
 import type { PromoteHazard } from '../pacemaker/failed-promote.js';
@@ -10,7 +11,7 @@ export interface FenceTime {
   readonly samples: number;
 }
 
-export interface VmEvidence {
+export interface VmEvidence extends DiskWait {
   readonly id: string;
   /** The parameter `witness` is set. */
   readonly has_witness: boolean;
@@ -18,10 +19,6 @@ export interface VmEvidence {
   readonly issuer: string | undefined;
   /** Why the pair is not armed, if its instances report that. */
   readonly unarmed_reason: string | undefined;
-  /** Why the disks make a promotion wait for the fencing. */
-  readonly disk_wait: string | undefined;
-  /** A failover journal would remove that wait. */
-  readonly lacks_journal?: boolean;
   readonly waits: readonly FencingWait[];
   readonly promote_hazards: readonly PromoteHazard[];
 }

@@ -3,7 +3,7 @@ import { advisedActionLimit } from '../doctor/examine-throttle.js';
 import { canLoseQuorum, SBD_RESET } from '../doctor/examine-quorum-loss.js';
 import type { VmSettings } from '../doctor/settings.js';
 import { timeOf } from '../pacemaker/fencing-settings.js';
-import { advisedTransitionDelay, EARLY_PROPERTIES, type FencingWait } from '../pacemaker/early-promotion.js';
+import { advisedTransitionDelay, EARLY_PROPERTIES } from '../pacemaker/early-promotion.js';
 import { operationHazards } from '../pacemaker/hazards.js';
 import { topologyObstacle } from '../witness/topology.js';
 import type { Advice, Change, Proposal } from './change.js';
@@ -19,7 +19,7 @@ import {
   type Property,
 } from './cib-changes.js';
 import type { FenceTime, GapEvidence, TuneEvidence, VmEvidence } from './evidence.js';
-import { isPromotedEarly } from './examine-tuning.js';
+import { isPromotedEarly, isRemovable } from './examine-tuning.js';
 import { expectedGaps, type GapInputs, type Gaps } from './gap.js';
 import { planTimers, timersOf } from './timers.js';
 import { chooseWitness } from './witness.js';
@@ -52,10 +52,6 @@ function inputsOf({ cmap, fence_time, properties, settings, vms }: GapEvidence, 
 
 export function currentGaps(evidence: GapEvidence, vm: VmEvidence): Gaps {
   return expectedGaps(inputsOf(evidence, vm));
-}
-
-function isRemovable({ cause }: FencingWait): boolean {
-  return cause === 'requires' || cause in EARLY_PROPERTIES;
 }
 
 interface VmPlan {

@@ -48,6 +48,7 @@ export interface AdoptRequest extends Pick<
 
 export interface Observation {
   readonly evidence: AdoptEvidence;
+  readonly cib: Element;
   readonly imported: ImportReport;
   readonly origin: Origin;
   /** What the guest loses, beyond the changes of the import. */
@@ -124,7 +125,7 @@ export async function observe(session: Session, request: AdoptRequest): Promise<
     ...(await describeHooks()),
     ...(former ? describeDroppedSettings(former) : []),
   ];
-  return { evidence, imported: { ...imported, warnings }, origin: saved.origin, losses };
+  return { evidence, cib, imported: { ...imported, warnings }, origin: saved.origin, losses };
 }
 
 async function domainNameOf({ parameters }: Primitive): Promise<string | undefined> {

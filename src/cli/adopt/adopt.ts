@@ -11,10 +11,12 @@ import { failuresOf } from '../../pacemaker/cluster-status.js';
 import { valuesOf } from '../../pacemaker/parameter-texts.js';
 import { cib, clusterStatus } from '../../pacemaker/tools.js';
 import { describeVm } from '../../tune/describe.js';
+import { tuningRisks } from '../../tune/missing-tuning.js';
 import { planTuning } from '../../tune/plan.js';
 import { formatFindings } from '../check-config.js';
 import { formatNotices, section } from '../import-domain.js';
 import { parseBridges, parseDrops } from '../import-options.js';
+import { tuningForNewVm } from '../new-vm-tuning.js';
 import { parseTimeout } from '../timeout-option.js';
 import { collectTuneEvidence } from '../tune-evidence.js';
 import { observe, type AdoptRequest, type Observation } from './adopt-evidence.js';
@@ -136,6 +138,14 @@ function requestOf(
   };
 }
 
+/** The disk modes decide which of the cluster's tuned settings the VM can use. */
+async function planWithTuning({ evidence, cib }: Observation): Promise<ReturnType<typeof planAdoption>> {
+  const plan = planAdoption(evidence);
+  if ('reasons' in plan) return plan;
+  const { vm, resource } = evidence;
+  return planAdoption(evidence, await tuningForNewVm(cib, vm, resource, { disk_mode: plan.disk_mode }));
+}
+
 /** Asks for the mode of each disk that the nodes cannot identify, and adds it to `answers`. @throws AgentError */
 async function requirePlan(
   session: Session,
@@ -144,7 +154,7 @@ async function requirePlan(
 ): Promise<Observation & { readonly plan: AdoptPlan }> {
   const observation = await session.signals.query(() => observe(session, request));
   for (;;) {
-    const plan = planAdoption(observation.evidence);
+    const plan = await planWithTuning(observation);
     if (!('reasons' in plan)) return { ...observation, plan };
     const [disk] = plan.unknown;
     if (!disk || plan.reasons.length > 0) refuse(plan);
@@ -173,7 +183,11 @@ function describePlan(
     ? 'The guest reboots once.'
     : 'The guest is off. It boots under Kemari, or under libvirt if that fails.';
   return [
-    ...section('Warnings:', [...formatFindings(name, imported.warnings), ...losses]),
+    ...section('Warnings:', [
+      ...formatFindings(name, imported.warnings),
+      ...losses,
+      ...tuningRisks(plan.tuning),
+    ]),
     ...section('Changes:', formatFindings(name, imported.changes)),
     ...section('Notices:', formatNotices(name, imported.notices, verbose)),
     ...section('Disks:', modes),

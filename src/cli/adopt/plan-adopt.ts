@@ -5,6 +5,7 @@
 import { syncKeyPath } from '../../config/sync-key.js';
 import { secretFilesOf, type DiskSource } from '../../domain/disk-source.js';
 import type { Disk, Vm } from '../../domain/vm.js';
+import { NO_TUNING, tuningArguments, type MissingTuning } from '../../tune/missing-tuning.js';
 import { witnessKeyPath } from '../../witness/key.js';
 import { defaultPath } from '../import-steps.js';
 import { planDisks, type DiskEvidence, type DiskMode } from './plan-disks.js';
@@ -37,6 +38,9 @@ export interface AdoptEvidence extends Omit<DiskEvidence, 'disks'> {
 /** The stages run in this order. The guest runs on under libvirt until `leave`. */
 export interface AdoptPlan {
   readonly modes: ReadonlyMap<string, DiskMode>;
+  /** The value of the parameter `disk_mode`. Empty for its default. */
+  readonly disk_mode: string;
+  readonly tuning: MissingTuning;
   readonly files: readonly Step[];
   readonly checks: readonly Step[];
   readonly leave: readonly Step[];
@@ -59,8 +63,10 @@ export function filesOf(resource: string, vm: Vm, bases: readonly string[]): str
   return [...new Set(files)].filter((path) => !path.startsWith('/dev/'));
 }
 
+/** @param tuning depends on `disk_mode`, which does not depend on it */
 export function planAdoption(
   evidence: AdoptEvidence,
+  tuning: MissingTuning = NO_TUNING,
 ): AdoptPlan | (Refusal & { readonly unknown: readonly Disk[] }) {
   const { resource, vm, own, others, import_options } = evidence;
   const disks = planDisks({ ...evidence, disks: vm.disks });
@@ -75,14 +81,28 @@ export function planAdoption(
     ...whyNoSpace([...files.demands, ...disks.demands]),
   ];
   if (reasons.length > 0 || disks.unknown.length > 0) return { reasons, unknown: disks.unknown };
+  const disk_mode = diskModeText(disks.modes);
   const parameters = [
-    ...diskModeParameter(disks.modes),
+    ...(disk_mode === '' ? [] : [`disk_mode=${disk_mode}`]),
     ...(import_options.includes('--allow-qemu-commandline') ? ['allow_qemu_commandline=true'] : []),
   ];
-  const variables = [`OCF_RESOURCE_INSTANCE=${resource}`, ...parameters.map((one) => `OCF_RESKEY_${one}`)];
-  const creation = ['resource', 'create', resource, 'ocf:kemari:vm', ...parameters, 'promotable'];
+  const variables = [
+    `OCF_RESOURCE_INSTANCE=${resource}`,
+    ...[...parameters, ...tuning.parameters].map((one) => `OCF_RESKEY_${one}`),
+  ];
+  const creation = [
+    'resource',
+    'create',
+    resource,
+    'ocf:kemari:vm',
+    ...parameters,
+    ...tuningArguments(tuning),
+    'promotable',
+  ];
   return {
     modes: disks.modes,
+    disk_mode,
+    tuning,
     files: [...files.steps, ...disks.steps],
     checks: [own, ...others].map(({ node }) =>
       runOn(node, 'env', 'OCF_CHECK_LEVEL=10', ...variables, 'kemari', 'validate-all'),
@@ -101,11 +121,10 @@ function basesToShare({ vm, bases }: AdoptEvidence, modes: AdoptPlan['modes']): 
   return [...bases].flatMap(([name, paths]) => (isOpenedEverywhere(name) ? paths : []));
 }
 
-function diskModeParameter(modes: ReadonlyMap<string, DiskMode>): string[] {
-  if (modes.size > 0 && [...modes.values()].every((mode) => mode === 'replicated'))
-    return ['disk_mode=replicated'];
+function diskModeText(modes: ReadonlyMap<string, DiskMode>): string {
+  if (modes.size > 0 && [...modes.values()].every((mode) => mode === 'replicated')) return 'replicated';
   const entries = [...modes].filter(([, mode]) => mode !== 'auto').map(([name, mode]) => `${name}:${mode}`);
-  return entries.length === 0 ? [] : [`disk_mode=${entries.join(';')}`];
+  return entries.join(';');
 }
 
 const DISCARD = {

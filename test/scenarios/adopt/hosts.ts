@@ -7,7 +7,7 @@ import { openShell } from '../../lab/kemari/shell-session.js';
 import type { Lab } from '../../lab/lab.js';
 import { startLibvirtd } from '../../lab/libvirt.js';
 import type { ExecResult } from '../../lab/place.js';
-import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
+import { ProtectedGuest, RESOURCE, type HostOptions } from '../protected-guest.js';
 
 const COMMAND = { timeout_ms: 600_000 };
 const KEY = '/srv/id_ed25519';
@@ -22,8 +22,8 @@ mkdir -p /run/sshd
 /usr/sbin/sshd -f /dev/null -h ${KEY} -o PasswordAuthentication=no`;
 
 /** The nodes have no sync key yet. */
-export async function startHosts(): Promise<ProtectedGuest> {
-  const guest = await ProtectedGuest.hosts({ token_ms: 3000 });
+export async function startHosts(options: HostOptions = {}): Promise<ProtectedGuest> {
+  const guest = await ProtectedGuest.hosts({ token_ms: 3000, ...options });
   const { lab } = guest;
   await lab.node('n1').run(['ssh-keygen', '-q', '-t', 'ed25519', '-N', '', '-f', KEY]);
   for (const node of lab.nodes) {

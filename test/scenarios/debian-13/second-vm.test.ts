@@ -1,0 +1,3 @@
+import { secondVmScenarios } from '../witness/second-vm.js';
+
+secondVmScenarios('trixie');

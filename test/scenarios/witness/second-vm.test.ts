@@ -1,0 +1,3 @@
+import { secondVmScenarios } from './second-vm.js';
+
+secondVmScenarios();
