@@ -15,6 +15,11 @@ export interface FencingRecord {
 
 const STATUSES = ['success', 'failed', 'pending'] as const;
 
+/** In Unix milliseconds, or 0 if unknown. Pacemaker prints local time with its offset, so the text does not sort by time. */
+function completionMs(completed: string | undefined): number {
+  return Date.parse(completed ?? '') || 0;
+}
+
 /** The last fencing of each node, from what `stonith_admin --history --output-as=xml` prints. Pure. */
 export function lastFencings(history: Element): ReadonlyMap<string, FencingRecord> {
   const [last, pending] = [new Map<string, FencingRecord>(), new Map<string, FencingRecord>()];
@@ -30,8 +35,8 @@ export function lastFencings(history: Element): ReadonlyMap<string, FencingRecor
     };
     const known = last.get(target);
     if (status === 'pending') pending.set(target, record);
-    // Pacemaker's timestamps sort chronologically as strings.
-    else if (!known || (record.completed ?? '') > (known.completed ?? '')) last.set(target, record);
+    else if (!known || completionMs(record.completed) > completionMs(known.completed))
+      last.set(target, record);
   }
   for (const [target, record] of pending) {
     const before = last.get(target);
@@ -50,9 +55,9 @@ export function fencedNodes(history: Element, until_ms = Infinity): ReadonlyMap<
     const target = attributes.get('target');
     const isDone = attributes.get('status') === 'success' && attributes.get('action') !== 'on';
     if (target === undefined || !isDone) continue;
-    const at_ms = Date.parse(attributes.get('completed') ?? '');
+    const at_ms = completionMs(attributes.get('completed'));
     if (at_ms > until_ms) continue;
-    fenced.set(target, Math.max(fenced.get(target) ?? 0, Number.isNaN(at_ms) ? 0 : at_ms));
+    fenced.set(target, Math.max(fenced.get(target) ?? 0, at_ms));
   }
   return fenced;
 }

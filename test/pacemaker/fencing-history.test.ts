@@ -32,6 +32,15 @@ test('the latest fencing of each node is used, regardless of list order', () => 
   }
 });
 
+test('the latest fencing is found across the end of daylight saving time', () => {
+  const events = [
+    event('n2', 'success', '2026-10-25 02:50:00.250000 +02:00'),
+    event('n2', 'failed', '2026-10-25 02:10:00.250000 +01:00'),
+  ];
+  for (const order of [events, events.toReversed()])
+    expect(historyOf(...order).get('n2')).toMatchObject({ status: 'failed' });
+});
+
 test('a pending fencing takes precedence over completed ones', () => {
   const events = [event('n2', 'failed', '2026-12-18 21:00:00Z'), event('n2', 'pending')];
   for (const order of [events, events.toReversed()])
