@@ -5,7 +5,7 @@ import { AgentError } from '../common/error.js';
 import { descendants, type Element } from '../common/xml.js';
 import { isDevice } from '../config/device-store.js';
 import { privateCreationCommand } from '../config/disk-location.js';
-import { mountContaining, mountPoints, resolvePath } from '../host/mounts.js';
+import { mountContaining, mountPoints, resolveMountPoints, resolvePath } from '../host/mounts.js';
 import { pairsOf } from '../pacemaker/resources.js';
 import { cib } from '../pacemaker/tools.js';
 import type { NamedDisk } from './configured-vm.js';
@@ -113,12 +113,9 @@ function unmountedError(point: string, path: string): AgentError {
   return new AgentError('refused', `${point} holds ${path}, but is not mounted: ${remedy}`);
 }
 
-/** Does not resolve a mounted directory, because the server of an unrelated mount may hang. */
 async function configuredMountPoints(): Promise<string[]> {
-  const mounted = await mountPoints('kernel');
   const points = [...(await mountPoints('fstab')), ...clusterMountPoints(await cib())];
-  const resolve = async (point: string) => (mounted.includes(point) ? point : await resolvePath(point));
-  return await Promise.all(points.filter((point) => point.startsWith('/')).map(resolve));
+  return await resolveMountPoints(points, await mountPoints('kernel'));
 }
 
 async function inspectDirectory(path: string): Promise<StorageEvidence['found']> {

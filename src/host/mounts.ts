@@ -1,5 +1,5 @@
 import { realpath, stat } from 'node:fs/promises';
-import { basename, dirname, join } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { execa } from 'execa';
 import * as v from 'valibot';
 import { AgentError, messageOf } from '../common/error.js';
@@ -75,6 +75,21 @@ export async function mountPoints(table: 'fstab' | 'kernel'): Promise<readonly s
 export async function resolvePath(path: string): Promise<string> {
   if (path === dirname(path)) return path;
   return await realpath(path).catch(async () => join(await resolvePath(dirname(path)), basename(path)));
+}
+
+/**
+ * Resolves configured mount points, and omits entries such as `none`. Does not touch a mounted directory, because the server
+ * of an unrelated mount may hang.
+ */
+export async function resolveMountPoints(
+  configured: readonly string[],
+  mounted: readonly string[],
+): Promise<string[]> {
+  // findmnt prints a trailing slash from /etc/fstab, but the kernel's table has none.
+  const points = configured.filter((point) => point.startsWith('/')).map((point) => resolve(point));
+  return await Promise.all(
+    points.map(async (point) => (mounted.includes(point) ? point : await resolvePath(point))),
+  );
 }
 
 /** Whether a block device, or the file system that holds an image, is stacked on a DRBD device. */
