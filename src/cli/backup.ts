@@ -1,6 +1,7 @@
 // `kemari backup` and `kemari restore`.
 import { resolve } from 'node:path';
 import { AgentError, quote } from '../common/error.js';
+import { formatBytes } from '../common/format-bytes.js';
 import type { Environment } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
 import { backUp } from '../disks/backup.js';
@@ -8,7 +9,7 @@ import { readConfiguredVm, requireRoot } from '../disks/configured-vm.js';
 import { imageOf } from '../disks/manifest.js';
 import { restore } from '../disks/restore.js';
 import { leavesToPrimary } from './if-primary.js';
-import { formatBytes, withProgress } from './progress.js';
+import { withProgress } from './progress.js';
 import { parseRate } from './rate-option.js';
 
 interface Common {

@@ -1,5 +1,6 @@
 import { isatty } from 'node:tty';
 import { monotonic } from '../common/clock.js';
+import { formatBytes } from '../common/format-bytes.js';
 import { printable } from '../common/printable.js';
 import { writeAll } from '../common/write-all.js';
 import type { Reporter } from '../disks/reporter.js';
@@ -9,11 +10,7 @@ const LOG_INTERVAL_MS = 10_000;
 const CLEAR_LINE = '\r\x1b[K';
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
-export function formatBytes(bytes: number): string {
-  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
-  const power = Math.min(Math.floor(Math.log2(Math.max(bytes, 1)) / 10), units.length - 1);
-  return `${Number((bytes / 1024 ** power).toFixed(1))} ${units[power] ?? ''}`;
-}
+export { formatBytes };
 
 /** Writes to stderr. A terminal may have hung up. */
 export function show(text: string): void {

@@ -1,6 +1,7 @@
 // `kemari verify --memory` and `kemari verify --clear`
 import { resourceOfArgument } from '../actions/context.js';
 import { AgentError } from '../common/error.js';
+import { formatBytes } from '../common/format-bytes.js';
 import { limits } from '../common/limits.js';
 import { pathsOf, type Environment } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
@@ -8,7 +9,7 @@ import { requireRoot } from '../disks/configured-vm.js';
 import { followPass, formatPages, NO_SCRUB, sampleScrub } from '../engine/scrub-pass.js';
 import { askSupervisor } from '../supervisor/client/client.js';
 import { requireLocalGuest } from './guest/local-guest.js';
-import { formatBytes, withProgress } from './progress.js';
+import { withProgress } from './progress.js';
 import { parseRate } from './rate-option.js';
 
 interface MemoryArguments {

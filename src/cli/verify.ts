@@ -2,13 +2,14 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { AgentError, messageOf } from '../common/error.js';
+import { formatBytes } from '../common/format-bytes.js';
 import { pathsOf, type Environment } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
 import { readConfiguredVm, requireRoot } from '../disks/configured-vm.js';
 import { diskSocketOf } from '../disks/running-vm.js';
 import { verify, type Verified } from '../disks/verify.js';
 import { leavesToPrimary, type JobArguments } from './if-primary.js';
-import { formatBytes, withProgress } from './progress.js';
+import { withProgress } from './progress.js';
 import { parseRate } from './rate-option.js';
 import { parseRemoteShell } from './rsh-option.js';
 import { clearMismatches, verifyMemory } from './verify-memory.js';

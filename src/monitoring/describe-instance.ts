@@ -1,3 +1,4 @@
+import { formatBytes } from '../common/format-bytes.js';
 import { printable } from '../common/printable.js';
 import type { Drive, ReportedEngineStatus } from '../engine/messages.js';
 import { formatTimestamp } from '../supervisor/model/status-attribute.js';
@@ -28,16 +29,14 @@ export function describeInstance(status: InstanceStatus, isVerbose = false): str
     .join('\n');
 }
 
-const mebibytes = (bytes: number): string => `${Math.round(bytes / 1_048_576)} MiB`;
-
 /** Formats the progress of the initial sync. */
 function describeProgress(progress: NonNullable<ReportedEngineStatus['sync_progress']>): string {
   const { remaining_seconds: seconds, brake_percent: brake } = progress;
   return [
     `${progress.percent}%`,
     `round ${progress.round}`,
-    `${mebibytes(progress.bytes_per_second)}/s`,
-    `${mebibytes(progress.remaining_bytes)} left`,
+    `${formatBytes(progress.bytes_per_second)}/s`,
+    `${formatBytes(progress.remaining_bytes)} left`,
     ...(typeof seconds === 'number' ? [`about ${seconds} s`] : []),
     ...(brake > 0 ? [`the guest is paused ${brake}% of the time to let the link keep up`] : []),
   ].join(', ');
@@ -53,13 +52,13 @@ function referenceRows({ role, totals, tuning }: ReportedEngineStatus): Row[] {
   if (role !== 'primary' || totals?.references === undefined) return [];
   if (tuning.references === false) return [detail('references', 'off')];
   const { sent, read_blocks } = totals.references;
-  const [saved, read] = [mebibytes(sent * 4096), mebibytes(read_blocks * 4096)];
+  const [saved, read] = [formatBytes(sent * 4096), formatBytes(read_blocks * 4096)];
   return [detail('references', `${sent} sent instead of ${saved}; the secondary was asked to read ${read}`)];
 }
 
 function describeDrive(drive: Drive): string {
   if (drive.kind === 'cdrom') return `${drive.name} ${drive.medium ?? 'empty'}`;
-  return `${drive.name} ${Number((drive.bytes / 2 ** 30).toFixed(3))} GiB`;
+  return `${drive.name} ${formatBytes(drive.bytes)}`;
 }
 
 const slowedBy = new Map([
@@ -107,7 +106,7 @@ function engineRows(engine: ReportedEngineStatus, since: number | null | undefin
     typeof since === 'number' && Number.isSafeInteger(since) ? ` since ${formatTimestamp(since)}` : '';
   const rows: Row[] = [detail('state', `${engine.role}, ${engine.state}${moment}`)];
   if (progress) rows.push(['sync', describeProgress(progress)]);
-  if (journal) rows.push(['journal', `${journal.state}, ${Math.ceil(journal.bytes / 2 ** 20)} MiB`]);
+  if (journal) rows.push(['journal', `${journal.state}, ${formatBytes(journal.bytes)}`]);
   rows.push(detail('generation', `${engine.generation}, epoch ${engine.epoch}`));
   const link = peer.connected ? 'connected' : 'not connected';
   rows.push(['peer', `${peer.node ?? 'the other node'}, ${link}`, peer.connected]);

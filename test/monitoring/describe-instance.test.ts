@@ -137,3 +137,14 @@ test('a verbose status counts the references of a primary', () => {
   expect(text(primary, false)).not.toContain('references');
   expect(text(secondary)).not.toContain('references');
 });
+
+test('status rounds no size and no rate to zero', () => {
+  const drives = [376_832, 1.5 * 2 ** 30].map((bytes) => ({ kind: 'disk', name: 'vda', bytes }) as const);
+  const sync_progress = {
+    ...{ percent: 99, round: 2, brake_percent: 0, remaining_seconds: 1 },
+    ...{ bytes: 2 ** 30, bytes_per_second: 204_800, remaining_bytes: 4096 },
+  };
+  const text = describeInstance({ engine: { ...primary, drives, sync_progress } });
+  expect(text).toContain('drives       vda 368 KiB, vda 1.5 GiB');
+  expect(text).toContain('200 KiB/s, 4 KiB left');
+});

@@ -2,7 +2,7 @@
 import { AgentError, quote } from '../../common/error.js';
 import type { Environment } from '../../common/paths.js';
 import { writeAll } from '../../common/write-all.js';
-import { formatBytes } from '../progress.js';
+import { formatBytes } from '../../common/format-bytes.js';
 import { changeDrive } from './change-drive.js';
 import { requireLocalGuest } from './local-guest.js';
 
