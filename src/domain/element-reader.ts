@@ -1,6 +1,7 @@
+import { isDeepStrictEqual } from 'node:util';
 import { printable } from '../common/printable.js';
 import type { Element } from '../common/xml.js';
-import type { Findings, Implied } from './finding.js';
+import { noFindings, type Findings, type Implied } from './finding.js';
 import { bridgeAdvice } from './network-name.js';
 import type { PciAddress } from './pci/device.js';
 import { ADAPTED, type AdaptedFeature } from './support/adapted.js';
@@ -22,6 +23,16 @@ function bounded(text: string): string {
   return line.length <= MESSAGE_MAX
     ? line
     : `${line.slice(0, MESSAGE_MAX / 2)}…${line.slice(-MESSAGE_MAX / 2)}`;
+}
+
+/** What an element says, without its position and its formatting. */
+function contentOf({ name, attributes, text, children }: Element): unknown {
+  return [name, attributes, text, children.map(contentOf)];
+}
+
+/** Whether libvirt would give the guest a further device for each repetition of the element at this path. */
+function addsDevice(path: string): boolean {
+  return /^devices(\/[^/]+)?$/.test(path) && path !== 'devices/emulator';
 }
 
 /**
@@ -106,11 +117,14 @@ export class ElementReader {
     return found;
   }
 
-  /** Reads a child that may appear at most once. */
+  /** Reads a child that may appear at most once. Ignores an equal duplicate, as libvirt does. */
   child(name: string): ElementReader | undefined {
     const [first, ...duplicates] = this.children(name);
+    if (!first) return undefined;
     for (const duplicate of duplicates.filter((one) => one.#state !== 'skipped')) {
-      duplicate.invalid('appears more than once: remove the duplicate');
+      const isEqual = isDeepStrictEqual(contentOf(duplicate.#element), contentOf(first.#element));
+      if (isEqual && !addsDevice(first.#path)) this.#findings.repeats.push(duplicate.#element);
+      else duplicate.invalid('appears more than once: remove the duplicate');
       duplicate.skipRest();
     }
     return first;
@@ -156,7 +170,7 @@ export class ElementReader {
    * feature's remedy, which would not be enough.
    */
   refuseUnread(feature: RefusedFeature, read: (element: ElementReader) => void): void {
-    const findings: Findings = { refusals: [], notices: [], assignments: [] };
+    const findings = noFindings();
     const copy = new ElementReader(this.#element, findings, this.#path);
     read(copy);
     copy.finish();

@@ -33,4 +33,10 @@ export interface Findings {
   readonly refusals: Refusal[];
   readonly notices: Finding[];
   readonly assignments: Assignment[];
+  /** The elements that were ignored, because they equal an earlier one that may appear only once. */
+  readonly repeats: Element[];
+}
+
+export function noFindings(): Findings {
+  return { refusals: [], notices: [], assignments: [], repeats: [] };
 }

@@ -2,7 +2,7 @@ import { AgentError, quote } from '../common/error.js';
 import { printable } from '../common/printable.js';
 import { XmlError, parseDocument, type Element, type XmlDocument } from '../common/xml.js';
 import { ElementReader } from './element-reader.js';
-import type { Assignment, Finding, Findings, Refusal } from './finding.js';
+import { noFindings, type Assignment, type Finding, type Findings, type Refusal } from './finding.js';
 import { KEMARI_NAMESPACE } from './hardware-version.js';
 import { foreignKindOf, isXenDomain, platformOf } from './platform.js';
 import { readRoot } from './read-root.js';
@@ -49,9 +49,7 @@ export function parseDomain(text: string, file: string): XmlDocument {
   }
 }
 
-/** Reads a libvirt domain (https://libvirt.org/formatdomain.html). The result does not depend on the host. */
-export function inspectDomain(root: Element, allowed: Allowed = {}): DomainReport {
-  const findings: Findings = { refusals: [], notices: [], assignments: [] };
+function readDomain(root: Element, allowed: Allowed, findings: Findings): Vm | undefined {
   const domain = new ElementReader(root, findings);
   const foreign = foreignKindOf(root);
   let vm: Vm | undefined;
@@ -67,6 +65,13 @@ export function inspectDomain(root: Element, allowed: Allowed = {}): DomainRepor
     vm = read(domain, platformOf(root), allowed.qemu_commandline === true);
     domain.finish();
   }
+  return vm;
+}
+
+/** Reads a libvirt domain (https://libvirt.org/formatdomain.html). The result does not depend on the host. */
+export function inspectDomain(root: Element, allowed: Allowed = {}): DomainReport {
+  const findings = noFindings();
+  const vm = readDomain(root, allowed, findings);
   const byLine = (one: Finding, other: Finding): number => one.line - other.line;
   return {
     vm: findings.refusals.length === 0 ? vm : undefined,
@@ -75,9 +80,16 @@ export function inspectDomain(root: Element, allowed: Allowed = {}): DomainRepor
   };
 }
 
+/** The equal duplicates of elements that may appear only once. */
+export function repeatedElements(root: Element): readonly Element[] {
+  const findings = noFindings();
+  readDomain(root, {}, findings);
+  return findings.repeats;
+}
+
 /** The PCI addresses that libvirt assigns where the XML has none, also in a basic or a refused domain. */
 export function libvirtAssignments(root: Element): readonly Assignment[] {
-  const findings: Findings = { refusals: [], notices: [], assignments: [] };
+  const findings = noFindings();
   readRoot(new ElementReader(root, findings), { ...platformOf(root), isBasic: false }, false);
   return findings.assignments;
 }

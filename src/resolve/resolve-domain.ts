@@ -24,6 +24,7 @@ import {
   type BridgeOption,
 } from './network.js';
 import { addImpliedNvram, reportMissingNvram, resolveNvram } from './nvram.js';
+import { removeRepeats } from './repeats.js';
 import { Resolution, type Resolver } from './resolution.js';
 import { resolveVolumes } from './volume.js';
 import { removeEmptyMacAddresses, resolveXenEmulator } from './xen.js';
@@ -87,7 +88,7 @@ async function run(
 ): Promise<Resolution> {
   const result = new Resolution();
   if (document.root.name === 'domain' && !foreignKindOf(document.root))
-    for (const resolver of resolvers) await resolver(document.root, result, host);
+    for (const resolver of [removeRepeats, ...resolvers]) await resolver(document.root, result, host);
   return result;
 }
 

@@ -1,6 +1,7 @@
 // Converts a domain XML file to the form in which libvirt prints it. Pure.
 import { attributeAt, find, findAll, type Element, type XmlDocument } from '../../common/xml.js';
 import { ElementReader } from '../../domain/element-reader.js';
+import { noFindings } from '../../domain/finding.js';
 import { isXenDomain } from '../../domain/platform.js';
 import { parseDomain } from '../../domain/read-domain.js';
 import { sizeMib } from '../../domain/values.js';
@@ -45,7 +46,7 @@ function setAttributes(element: Element, values: Readonly<Record<string, string 
 /** Clients assume KiB and ignore the unit. Kemari has no balloon, so both sizes are equal. */
 function setMemory(root: Element, live: LiveSettings | undefined): number {
   const memory = childOf(root, 'memory');
-  const reader = new ElementReader(memory, { refusals: [], notices: [], assignments: [] });
+  const reader = new ElementReader(memory, noFindings());
   const kib = (live?.machine.memory_mib ?? sizeMib(reader, [0, 2 ** 32]) ?? 0) * 1024;
   for (const element of [memory, childOf(root, 'currentMemory', 'memory')]) {
     element.setAttribute('unit', 'KiB');
