@@ -3,7 +3,7 @@ import { messageOf } from '../../common/error.js';
 import { coded, formatCause } from '../../common/reason-code.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { readSpec } from '../../state/launch.js';
-import { AgentWatch, pingAgent } from '../health/agent-watch.js';
+import { AgentWatch } from '../health/agent-watch.js';
 import {
   ConditionHistory,
   attributeText,
@@ -33,7 +33,7 @@ export class ConditionReporter {
     this.#state = state;
     readSpec(parts.paths).then(
       ({ machine: { guest_agent } }) => {
-        if (guest_agent) this.#agent = new AgentWatch(() => pingAgent(guest_agent.socket));
+        if (guest_agent) this.#agent = new AgentWatch(guest_agent.socket);
       },
       (error: unknown) => {
         parts.log.warn(
@@ -54,9 +54,7 @@ export class ConditionReporter {
     const { health, replica, network, isProtectionOff: is_protection_off } = this.#state;
     const network_problem = network.problem(engine) ?? undefined;
     const guest_problem =
-      network_problem ??
-      coded('health-check', health.view(engine).sick) ??
-      coded('agent-silent', this.#agent?.problem);
+      network_problem ?? coded('health-check', health.view(engine).sick) ?? this.#agent?.problem;
     const need = coded('need-missing', replica.problem);
     const unmet = need && { ...need, cause: replica.cause ?? need.cause };
     const unwritable = coded('directory-unwritable', this.#parts.stateStore.failure?.message);

@@ -11,6 +11,8 @@ import { SLOW, exists, expectRefusal, kemari, outputOf, pcsResource } from './di
 
 const IMAGE = DATABASES.replicated;
 const CHANNEL = "<channel type='unix'><target type='virtio' name='org.qemu.guest_agent.0'/></channel>";
+const LEFT_FROZEN = 'has left its file systems frozen';
+const POLL = { timeout: 90_000, interval: 1000 };
 /** Asks the supervisor for a freeze and exits, like a backup that is killed at that moment. */
 const FREEZE = `
 import socket
@@ -18,6 +20,13 @@ with socket.socket(socket.AF_UNIX) as supervisor:
     supervisor.connect("/run/kemari/${RESOURCE}/supervisor.sock")
     supervisor.sendall(b'{"v":1,"id":1,"command":"freeze"}\\n')
     print(supervisor.makefile().readline())`;
+/** Freezes through the guest agent and exits, like a script of the site that dies. */
+const FOREIGN_FREEZE = `
+import socket
+with socket.socket(socket.AF_UNIX) as agent:
+    agent.connect("/run/kemari/${RESOURCE}/guest-agent.sock")
+    agent.sendall(b'{"execute":"guest-fsfreeze-freeze"}\\n')
+    print(agent.makefile().readline())`;
 
 let guest: ProtectedGuest;
 beforeAll(async () => {
@@ -82,6 +91,21 @@ test('the guest is thawed if the command dies during the freeze', async () => {
   await freeze(await guest.primary());
   await verifier.waitForEntries(10);
   await verifier.close();
+  expect(await guest.supervisorLogs()).not.toContain(LEFT_FROZEN);
+});
+
+test('a freeze that another program has left fails the check, until the printed command thaws the guest', async () => {
+  const primary = await guest.primary();
+  const check = () => guest.lab.exec(guest.other(primary), ['kemari', 'status', '--check']);
+  const verifier = await WriteVerifier.open(guest.lab, 'PostgreSQL');
+  await guest.lab.node(primary).run(['python3', '-c', FOREIGN_FREEZE]);
+  await expect.poll(async () => (await check()).stdout, POLL).toContain(LEFT_FROZEN);
+  const { exit_code, stdout } = await check();
+  expect(exit_code).toBe(1);
+  await guest.lab.node(primary).run(['sh', '-c', /run on the primary: (.*)/.exec(stdout)?.[1] ?? 'false']);
+  await verifier.waitForEntries(10);
+  await verifier.close();
+  await expect.poll(async () => (await check()).exit_code, POLL).toBe(0);
 });
 
 test('a failover fails the backup, and the new primary thaws the guest', async () => {

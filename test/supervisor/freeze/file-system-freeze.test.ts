@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { FileSystemFreeze, requireFreezable } from '../../../src/supervisor/freeze/file-system-freeze.js';
+import { pingAgent } from '../../../src/supervisor/health/agent-watch.js';
 
 const WAIT = { timeout: 60_000 };
 
@@ -57,7 +58,7 @@ async function setUp(lease_ms = 600_000) {
       tick();
       expect(world).toMatchObject({ frozen: false, reminded: false });
     }, WAIT);
-  return { world, supervisor, thawed };
+  return { world, supervisor, thawed, path };
 }
 
 test('the reminder is set exactly while the guest is frozen', async () => {
@@ -69,6 +70,14 @@ test('the reminder is set exactly while the guest is frozen', async () => {
   expect(world).toMatchObject({ frozen: true, reminded: true });
   expect(await freeze.thaw()).toBe(true);
   expect(world).toMatchObject({ frozen: false, reminded: false });
+});
+
+test('the check of the guest agent does not see the freeze of a backup', async () => {
+  const { supervisor, path } = await setUp();
+  const freeze = supervisor();
+  await freeze.freeze();
+  expect(await pingAgent(path)).toBe('busy');
+  await freeze.thaw();
 });
 
 test('an expired lease thaws the guest, and the late caller learns of it', async () => {

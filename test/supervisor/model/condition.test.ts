@@ -1,11 +1,5 @@
-import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { createConnection, createServer, type Socket } from 'node:net';
-import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { coded, type Cause } from '../../../src/common/reason-code.js';
-import { limits } from '../../../src/common/limits.js';
-import { AgentWatch, pingAgent, type PingResult } from '../../../src/supervisor/health/agent-watch.js';
 import {
   ConditionHistory,
   conditionOf,
@@ -118,45 +112,4 @@ test('the attribute round-trips and stays one bounded line', () => {
     /^.{1,4200}$/,
   );
   expect(parseCondition('newer-condition: x')).toBeUndefined();
-});
-
-test.each<[string, PingResult[], boolean, boolean]>([
-  ['an agent that stops answering', ['answered', 'silent', 'silent', 'silent'], true, true],
-  ['an agent that answers again', ['answered', 'silent', 'silent', 'silent', 'answered'], true, false],
-  ['an agent that never ran', ['silent', 'silent', 'silent', 'silent'], true, false],
-  ['a socket in use', ['answered', 'busy', 'busy', 'busy'], true, false],
-  ['output that is suspended during the request', ['answered', 'silent', 'silent', 'silent'], false, false],
-])('%s', async (_, results, keepsFlowing, isReported) => {
-  let isFlowing = true;
-  const watch = new AgentWatch(() => {
-    isFlowing = keepsFlowing;
-    return Promise.resolve(results.shift() ?? 'busy');
-  });
-  for (let now = 0; results.length > 0; now += limits.agent_ping_ms) {
-    isFlowing = true;
-    await watch.check(() => isFlowing, now);
-  }
-  expect(watch.problem !== undefined).toBe(isReported);
-});
-
-async function agentSocket(onClient: (socket: Socket) => void): Promise<string> {
-  const folder = await mkdtemp('/tmp/kemari-agent-');
-  const path = join(folder, 'agent.sock');
-  const server = createServer(onClient);
-  await once(server.listen(path), 'listening');
-  onTestFinished(async () => {
-    server.close();
-    await rm(folder, { recursive: true });
-  });
-  return path;
-}
-
-test('the request tells an answer from silence, and is not sent while another client is connected', async () => {
-  expect(await pingAgent(await agentSocket((socket) => socket.resume()), 50)).toBe('silent');
-  const path = await agentSocket((socket) => socket.pipe(socket));
-  const other = createConnection(path);
-  await once(other, 'connect');
-  expect(await pingAgent(path)).toBe('busy');
-  other.destroy();
-  expect(await pingAgent(await agentSocket((socket) => socket.pipe(socket)), 60_000)).toBe('answered');
 });
