@@ -28,7 +28,7 @@ pub use self::devices::{
 pub use self::disk_source::{
     BaseImage, Credentials, DiskFormat, DiskSource, Encryption, IscsiSource, RbdSource, Server,
 };
-pub use self::drives::{DISK_MAX_BYTES, Drive, DriveAction, DriveChange};
+pub use self::drives::{DISK_MAX_BYTES, Drive, DriveAction, DriveChange, SIZE_UNIT_BYTES};
 pub use self::hardware::{Device, MachineOption, OptionName, Properties, Virtio};
 pub use self::host_tuning::{
     HostTuning, NumaMode, NumaTuning, Scheduler, SchedulerPolicy, ThreadTuning,

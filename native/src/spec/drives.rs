@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::Machine;
 
 /// A new size must be a multiple of the largest block size that a guest or a host uses.
-const SIZE_UNIT_BYTES: u64 = 4096;
+pub const SIZE_UNIT_BYTES: u64 = 4096;
 /// The largest disk. QEMU's limit is higher.
 pub const DISK_MAX_BYTES: u64 = 1 << 50;
 

@@ -6,6 +6,7 @@ use std::os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{AtFlags, CWD, OFlags, StatxFlags, statx};
+use rustix::io::Errno;
 
 use super::backing::Backing;
 use super::block_device::{self, BlockDevice};
@@ -164,13 +165,23 @@ fn open_raw(path: &Path, read_only: bool) -> io::Result<(Box<dyn Backing>, u64)>
     let mut options = OpenOptions::new();
     options.read(true).write(!read_only);
     options.custom_flags(OFlags::DIRECT.bits().cast_signed());
-    let mut file = options.open(path)?;
+    let mut file = options.open(path).map_err(explain_direct_open)?;
     let bytes = file.seek(SeekFrom::End(0))?;
     let found = file.metadata()?;
     if found.file_type().is_block_device() {
         return Ok((Box::new(BlockDevice::new(file, found.rdev())), bytes));
     }
     Ok((Box::new(file), bytes))
+}
+
+/// open(2) fails with `EINVAL` if the file system does not support `O_DIRECT`.
+fn explain_direct_open(error: io::Error) -> io::Error {
+    if Errno::from_io_error(&error) != Some(Errno::INVAL) {
+        return error;
+    }
+    let message =
+        "its file system does not support O_DIRECT: move it to one that does, such as ext4 or XFS";
+    io::Error::new(error.kind(), message)
 }
 
 fn open_image(image: &Image, read_only: bool) -> io::Result<(Box<dyn Backing>, u64)> {

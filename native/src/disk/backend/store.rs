@@ -70,6 +70,17 @@ struct Opened {
     lock: Option<Lock>,
 }
 
+fn require_whole_blocks(place: &Location, bytes: u64, block_bytes: u32) -> Result<(), StoreError> {
+    if bytes > 0 && bytes.is_multiple_of(block_bytes.into()) {
+        return Ok(());
+    }
+    Err(StoreError::UnalignedSize {
+        store: place.name(),
+        bytes,
+        block_bytes,
+    })
+}
+
 impl Store {
     /// Queries the size of the backend without keeping it open. An image needs a short-lived storage daemon.
     ///
@@ -77,13 +88,7 @@ impl Store {
     /// A [`StoreError`] that names the store.
     pub fn find(place: Location, read_only: bool) -> Result<Self, StoreError> {
         let (bytes, block_bytes) = place.size()?;
-        if bytes == 0 || !bytes.is_multiple_of(block_bytes.into()) {
-            return Err(StoreError::UnalignedSize {
-                store: place.name(),
-                bytes,
-                block_bytes,
-            });
-        }
+        require_whole_blocks(&place, bytes, block_bytes)?;
         Ok(Self {
             place,
             bytes: bytes.into(),

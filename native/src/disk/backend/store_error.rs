@@ -3,6 +3,7 @@
 use std::io;
 
 use super::lock::LockHolder;
+use crate::spec::SIZE_UNIT_BYTES;
 
 /// A failure to find, validate or open a backend.
 #[derive(Debug, thiserror::Error)]
@@ -112,9 +113,9 @@ pub enum StoreError {
         /// The backend name.
         store: String,
     },
-    /// The size is zero or not a multiple of the block size.
+    /// The size is zero or not a multiple of the block size. All copies must have one size, which must suit every host.
     #[error(
-        "{store} must be extended to a multiple of {block_bytes} bytes (it has {bytes}): truncate -s %{block_bytes} {store}"
+        "{store} must be extended to a multiple of {block_bytes} bytes (the disk has {bytes}): stop the VM, and run on all nodes: truncate -s %{SIZE_UNIT_BYTES} {store}"
     )]
     UnalignedSize {
         /// The backend name.

@@ -9,7 +9,7 @@ use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{MutexGuard, PoisonError};
 
-use super::{Opened, Store, background};
+use super::{Opened, Store, background, require_whole_blocks};
 use crate::disk::backend::backing::Allocation;
 use crate::disk::backend::blocks::Blocks;
 use crate::disk::backend::daemon::{self, Image};
@@ -26,11 +26,12 @@ impl Store {
     /// # Errors
     /// A [`StoreError`] if the storage cannot have this size.
     pub fn with_size(self, bytes: u64, may_grow: bool) -> Result<Self, StoreError> {
-        if bytes == 0 || bytes > DISK_MAX_BYTES || !bytes.is_multiple_of(self.block_bytes.into()) {
+        if bytes == 0 || bytes > DISK_MAX_BYTES {
             return Err(self.resize_error(io::Error::other(format!(
                 "the guest's disk has the unusable size {bytes}"
             ))));
         }
+        require_whole_blocks(&self.place, bytes, self.block_bytes)?;
         if bytes > self.bytes() {
             self.require(bytes, may_grow)?;
         }

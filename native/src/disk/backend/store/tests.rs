@@ -93,3 +93,28 @@ fn replica_grown_at_runtime_keeps_its_size() {
         "{refused:?}"
     );
 }
+
+#[test]
+fn an_unaligned_size_advises_one_size_for_all_nodes() {
+    let folder = tempfile::tempdir().expect("create or locate the directory");
+    let path = folder.path().join("store");
+    let find = |bytes| {
+        fs::write(&path, vec![0; bytes]).expect("write");
+        Store::find(Location::Raw(path.clone()), false)
+    };
+    let remedy = format!("on all nodes: truncate -s %4096 {}", path.display());
+    // The primary's disk can be unaligned although the local copy is not.
+    let adopted = find(8192).and_then(|store| store.with_size(4097, true));
+    for refused in [find(4097), adopted] {
+        let message = refused.expect_err("the size is unaligned").to_string();
+        assert!(message.ends_with(&remedy), "{message}");
+    }
+}
+
+#[test]
+fn a_file_system_without_direct_io_is_named_as_the_cause() {
+    // procfs does not support O_DIRECT.
+    let place = Location::Raw(PathBuf::from("/proc/version"));
+    let message = place.open(true).expect_err("no direct I/O").to_string();
+    assert!(message.contains("does not support O_DIRECT"), "{message}");
+}
