@@ -1,6 +1,7 @@
 import { nameOfSource, secretFilesOf } from '../domain/disk-source.js';
 import { AgentError } from '../common/error.js';
-import { XmlError } from '../common/xml.js';
+import { printable } from '../common/printable.js';
+import { findAll, XmlError, type Element } from '../common/xml.js';
 import { qemuOf } from '../config/engine-spec.js';
 import { shellWord } from '../common/shell-word.js';
 import { parseDomain, type Allowed } from '../domain/read-domain.js';
@@ -10,6 +11,7 @@ import type { Vm } from '../domain/vm.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { writeAll } from '../common/write-all.js';
 import { hostProbes } from '../host/probes.js';
+import { lacksDirectIo, NO_DIRECT_IO } from '../host/reachable.js';
 import { warnOfDuplicates } from '../ownership/duplicates.js';
 import { resolveForCheck } from '../resolve/resolve-domain.js';
 import { describeInterface } from './describe-interface.js';
@@ -36,6 +38,20 @@ async function parseInput(file: string, json: boolean) {
   }
 }
 
+/** Refuses the image files on this host that the engine could not open. QEMU itself opens a CD-ROM image. */
+async function refuseUnusableImages(domain: Element): Promise<Finding[]> {
+  const disks = findAll(domain, 'devices/disk').filter(
+    ({ attributes }) => attributes.get('device') !== 'cdrom',
+  );
+  const refusals: Finding[] = [];
+  for (const { line, attributes } of disks.flatMap((disk) => findAll(disk, 'source'))) {
+    const path = attributes.get('file');
+    if (path !== undefined && (await lacksDirectIo(path)))
+      refusals.push({ line, text: printable(`${path} ${NO_DIRECT_IO}`) });
+  }
+  return refusals;
+}
+
 /** `kemari check-config FILE`: prints the VM or all refusals, and the notices. */
 export async function checkConfig({
   file,
@@ -47,7 +63,9 @@ export async function checkConfig({
   readonly allowed: Allowed;
 }): Promise<number> {
   const { name, text: xml, document } = await parseInput(file, json);
-  const { vm, refusals, notices } = await resolveForCheck(document, allowed, hostProbes());
+  const { notices, ...report } = await resolveForCheck(document, allowed, hostProbes());
+  const refusals = [...report.refusals, ...(await refuseUnusableImages(document.root))];
+  const vm = refusals.length === 0 ? report.vm : undefined;
   const duplicates = vm ? await warnOfDuplicates(vm, file, xml) : [];
   if (json) printJson(file, refusals, [...notices, ...duplicates], vm);
   else {

@@ -23,6 +23,7 @@ export class DiskCheck {
     { readonly inputs: string; readonly why: string | undefined; readonly until: number } | undefined;
 
   #isLost = false;
+  #isCorrupt = false;
 
   /** Accepts the file that the next check finds. Call this when the engine opens the disk for a new replica. */
   forgetFile(): void {
@@ -34,12 +35,18 @@ export class DiskCheck {
     return this.#isLost;
   }
 
+  /** Whether the last check found that QEMU has marked the disk's own image corrupt. */
+  get isCorrupt(): boolean {
+    return this.#isCorrupt;
+  }
+
   /**
    * Returns why the disk cannot be opened, as the rest of a sentence that begins with its name.
    * @param is_open the guest uses the disk on this host
    */
   async run(disk: Disk, is_open = false): Promise<string | undefined> {
     this.#isLost = false;
+    this.#isCorrupt = false;
     const inputs: unknown[] = [];
     for (const path of new Set(secretFilesOf(disk))) {
       const stamp = await stampOf(path, 'readable');
@@ -68,6 +75,9 @@ export class DiskCheck {
       const followsHeader = image === images.at(-1) && format === 'qcow2' && ends_chain !== true;
       const headers = await readHeaders(locationOf({ source, format, encryption }), followsHeader);
       if ('why' in headers) return `${unreachable}: ${headers.why}`;
+      this.#isCorrupt = headers.is_corrupt && image === disk && !disk.read_only;
+      if (this.#isCorrupt)
+        return `is marked corrupt (${nameOfSource(source)}): see "Corrupt images" in docs/reference/disks.md`;
       inputs.push(headers.details);
     }
     const refusal = !is_open && hasAccessByHost(disk) ? await whyUnwritable(containerOf(disk)) : undefined;

@@ -18,6 +18,8 @@ export interface UnmetNeed extends Problem {
   readonly is_fatal: boolean;
   /** The file of a disk is missing or replaced. */
   readonly is_lost?: true;
+  /** The image of a disk is marked corrupt. */
+  readonly is_corrupt?: true;
 }
 
 /** Whether a promotion can fail for lack of this. */
@@ -47,8 +49,13 @@ export class NeedChecker {
     );
     if (why === undefined) return undefined;
     const is_fatal = isEssential(need) && !(need.kind === 'medium' && (await staysReadable(need.path)));
-    const is_lost = this.#disks.get(need.name)?.isLost;
-    return { is_fatal, reason: `${need.name} ${why}`, ...(is_lost && { is_lost }) };
+    const { isLost: is_lost, isCorrupt: is_corrupt } = this.#disks.get(need.name) ?? {};
+    return {
+      is_fatal,
+      reason: `${need.name} ${why}`,
+      ...(is_lost && { is_lost }),
+      ...(is_corrupt && { is_corrupt }),
+    };
   }
 
   async #checkLockBreak(name: string, source: RbdSource): Promise<UnmetNeed | undefined> {

@@ -9,7 +9,7 @@ import {
   type DiskStorage,
   type Image,
 } from '../domain/disk-source.js';
-import type { BlockNode, DiskLocation } from '../host/images.js';
+import { imageArguments, type BlockNode, type DiskLocation } from '../host/images.js';
 
 /** Adds the options of a secret object, and returns its id. */
 type AddSecret = (file: string, format: 'raw' | 'base64') => string;
@@ -95,4 +95,9 @@ export function creationCommand(image: Image, path: string, size: string): strin
 /** Like `creationCommand`, for a host that may lack the directory. Only root can read the image. */
 export function privateCreationCommand(image: Image, path: string, bytes: number): string {
   return `mkdir -p ${shellWord(dirname(path))} && (umask 077; ${creationCommand(image, path, String(bytes))})`;
+}
+
+/** The shell command that repairs a qcow2 image. Nothing else may use the image meanwhile. */
+export function repairCommand(disk: DiskStorage): string {
+  return ['qemu-img', 'check', '-r', 'all', ...imageArguments(locationOf(disk))].map(shellWord).join(' ');
 }

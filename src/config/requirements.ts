@@ -8,6 +8,7 @@ import { systemBios, videoBios } from '../host/bios.js';
 import { installCommand } from '../host/install-hint.js';
 import { mountsOf } from '../host/mounts.js';
 import { installedEmulator, isExecutable } from '../host/qemu.js';
+import { lacksDirectIo, NO_DIRECT_IO } from '../host/reachable.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
 import { requiredDrive } from './boot-medium.js';
 import { requireJournalStaysUsable } from './journal-obstacle.js';
@@ -129,7 +130,7 @@ function remedyForMissing(kind: DiskKind, { encryption }: Image): string {
     : `create a blank disk of the peer's size; see "Replicated disks" in docs/storage.md`;
 }
 
-/** Does not open the disk, because the peer may be writing to it. */
+/** Does not read or lock the disk, because the peer may be writing to it. */
 async function checkDisk(disk: Image & Pick<Disk, 'name' | 'read_only'>, kind: DiskKind): Promise<void> {
   const { name, source, read_only } = disk;
   // The engine checks network sources.
@@ -155,6 +156,7 @@ async function checkDisk(disk: Image & Pick<Disk, 'name' | 'read_only'>, kind: D
       error,
     );
   });
+  if (found.isFile() && (await lacksDirectIo(path))) throw failure(NO_DIRECT_IO);
   const [mount] = read_only ? [] : await mountsOf(path, found.isFile());
   if (mount !== undefined)
     throw failure(`is mounted on this host: unmount ${mount} to avoid data corruption`);

@@ -69,20 +69,22 @@ export async function whyUnwritable(raw: DiskLocation): Promise<string | undefin
 }
 
 const formatDetails = v.array(v.object({ 'format-specific': v.optional(v.unknown()) }));
+const corruptImage = v.object({ data: v.object({ corrupt: v.literal(true) }) });
 
 /**
  * Reads the header of an image without a key. `details` includes the LUKS key slots. Has no timeout.
+ * `is_corrupt` is the flag with which QEMU refuses to open a qcow2 image for writing.
  * @param withBases also reads the base images that the headers name
  */
 export async function readHeaders(
   image: DiskLocation,
   withBases: boolean,
-): Promise<{ readonly details: unknown } | { readonly why: string }> {
+): Promise<{ readonly details: unknown; readonly is_corrupt: boolean } | { readonly why: string }> {
   const args = infoArguments(image, '--force-share', ...(withBases ? ['--backing-chain'] : []));
   const { failed, stdout, stderr } = await execa('qemu-img', args, { reject: false, stdin: 'ignore' });
-  return failed
-    ? { why: reasonIn(stderr) }
-    : { details: v.parse(formatDetails, [JSON.parse(stdout)].flat()) };
+  if (failed) return { why: reasonIn(stderr) };
+  const details = v.parse(formatDetails, [JSON.parse(stdout)].flat());
+  return { details, is_corrupt: v.is(corruptImage, details[0]?.['format-specific']) };
 }
 
 function reasonIn(stderr: string): string {

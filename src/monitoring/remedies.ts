@@ -52,7 +52,7 @@ const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string, clo
   'resync-limited': (_, resource) =>
     `to remove the limit, run: pcs resource update ${resource} resync_rate=0`,
   'disk-failing': (node) =>
-    `check that disk, its storage and the kernel log on ${node}; the engine retries automatically`,
+    `check that disk, its storage and the kernel log on ${node}; the engine retries automatically; to replace a replicated disk that is corrupt or broken, follow "Move or replace a replicated disk" in docs/storage.md`,
   'health-check': (node, resource) => `check the guest; run on ${node}: kemari console ${resource}`,
   'agent-silent': (node, resource) =>
     `start qemu-guest-agent in the guest; if the guest hangs, run on ${node}: kemari reset ${resource}`,

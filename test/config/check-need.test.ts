@@ -8,9 +8,11 @@ import { execa } from 'execa';
 import * as v from 'valibot';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
 import { NeedChecker } from '../../src/config/check-need.js';
+import { repairCommand } from '../../src/config/disk-location.js';
 import { engineSpec } from '../../src/config/engine-spec.js';
 import type { MachineSpec } from '../../src/config/machine-spec.js';
 import { promotionNeeds } from '../../src/config/promotion-needs.js';
+import { markCorrupt } from '../fixtures/corrupt-image.js';
 
 type Disk = MachineSpec['disks'][number];
 const sample = v.parse(engineSpec, JSON.parse(readFileSync('test/contract/spec/engine.json', 'utf8')));
@@ -89,6 +91,16 @@ test('every base image must exist, whether the XML or a header names it', async 
   await rm(at('base'));
   for (const machine of machines) expect(await unmet(machine)).toMatch(/^fatal: guest disk vda .*\/base\b/);
   expect(await unmet(diskOf({ format: 'qcow2', backing: [{ ...middle, ends_chain: true }] }))).toBe('');
+});
+
+test('an image that is marked corrupt can be used only for reading, until its repair', async () => {
+  await qemuImg('create -f qcow2 vda 1M');
+  await execa('sh', ['-c', markCorrupt(at('vda'))]);
+  const machine = diskOf({ format: 'qcow2' });
+  expect(await unmet(machine)).toMatch(/^fatal: guest disk vda is marked corrupt/);
+  expect(await unmet(diskOf({ format: 'qcow2', read_only: true }))).toBe('');
+  await execa('sh', ['-c', repairCommand({ source: local('vda'), format: 'qcow2' })]);
+  expect(await unmet(machine)).toBe('');
 });
 
 test('the storage daemon must be installed for a disk that needs it', async () => {

@@ -8,7 +8,9 @@ import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { describeDenial, mayBreakLock } from '../../config/ceph-capability.js';
 import { NeedChecker } from '../../config/check-need.js';
+import { repairCommand } from '../../config/disk-location.js';
 import { promotionNeeds } from '../../config/promotion-needs.js';
+import type { DiskStorage } from '../../domain/disk-source.js';
 import { withEngine } from '../../engine/client.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { mountContaining } from '../../host/mounts.js';
@@ -119,9 +121,10 @@ export class BootGate {
     }
     if (this.#purpose !== 'boot') return undefined;
     // The start has just checked the needs, and the promote checks the cluster.
-    const reason =
-      (failure && ((await whyForbidden?.()) ?? (await this.#unmetNeed()))) ?? (await this.#unbreakableLock());
-    const obstacle = reason === undefined ? await this.#lockedDisk() : this.#adviseWait(reason);
+    const obstacle =
+      (failure && (await this.#causeOfFailure(whyForbidden))) ??
+      (await this.#unbreakableLock()) ??
+      (await this.#lockedDisk());
     if (obstacle) {
       this.retrySoon();
       return obstacle;
@@ -131,10 +134,10 @@ export class BootGate {
   }
 
   /** The guest would boot despite the lock of a failed node, but its writes would fail. */
-  async #unbreakableLock(): Promise<string | undefined> {
+  async #unbreakableLock(): Promise<Advice | undefined> {
     for (const need of promotionNeeds((await readSpec(this.#parts.paths)).machine))
       if (need.kind === 'lock-break' && !(await mayBreakLock(need.source, 'current').catch(() => true)))
-        return describeDenial(need.name, need.source);
+        return this.#adviseWait(describeDenial(need.name, need.source));
     return undefined;
   }
 
@@ -153,14 +156,25 @@ export class BootGate {
     );
   }
 
-  async #unmetNeed(): Promise<string | undefined> {
+  async #causeOfFailure(whyForbidden: ClusterCheck | undefined): Promise<Advice | undefined> {
+    const forbidden = await whyForbidden?.();
+    if (forbidden !== undefined) return this.#adviseWait(forbidden);
     for (const need of promotionNeeds((await readSpec(this.#parts.paths)).machine)) {
       if (need.kind === 'lock-break') continue;
       // `kemari media` may have replaced the medium in engine.json.
       const unmet = need.kind === 'medium' ? undefined : await this.#needs.check(need);
-      if (unmet?.is_fatal) return unmet.reason;
+      if (unmet?.is_corrupt && need.kind === 'disk') return this.#adviseRepair(unmet.reason, need.disk);
+      if (unmet?.is_fatal) return this.#adviseWait(unmet.reason);
     }
     return undefined;
+  }
+
+  /** Only the boot gate names the command, because it would damage the image of a running guest. */
+  #adviseRepair(reason: string, disk: DiskStorage): Advice {
+    const repair = `run on ${this.#parts.launch.node}: ${repairCommand(disk)}`;
+    const advice = this.#adviseWait(reason, `save a copy of the image, and ${repair}`);
+    const restore = 'if the repair fails, rename the image and restore a backup';
+    return { ...advice, next_step: `${advice.next_step}; ${restore}` };
   }
 
   #adviseWait(reason: string, remedy = 'fix the cause'): Advice {
