@@ -124,6 +124,20 @@ test('a shared qcow2 image is marked corrupt at a boot', async () => {
   await expectEntries(saved);
 });
 
+test('the only current copy of a qcow2 image is marked corrupt at a boot', async () => {
+  const source = '/var/lib/current.qcow2';
+  await onAllNodes(createQcow2(source));
+  await create({ source, format: 'qcow2' }, 'replicated');
+  const node = await guest.protected();
+  await shell(guest, node, `pcs resource ban ${RESOURCE}-clone ${guest.other(node)} --wait`);
+  const written = await writeEntries();
+  await shell(guest, node, `${markCorrupt(source)}; ${DISABLE}`);
+  await shell(guest, node, `pcs resource clear ${RESOURCE}-clone; ${ENABLE}`);
+  const { next_step } = await awaitReason(guest, node, 'is marked corrupt');
+  await shell(guest, partOf(next_step, /run on (\w+):/), partOf(next_step, /: (qemu-img check [^;]*);/));
+  await expectEntries(written);
+});
+
 test('an image is on a file system without O_DIRECT', async () => {
   const source = '/var/lib/ramfs/vm1.img';
   const moved = '/var/lib/moved.img';
