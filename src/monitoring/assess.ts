@@ -2,6 +2,7 @@
 import { failuresOf, type ClusterStatus, type NodeStatus } from '../pacemaker/cluster-status.js';
 import {
   banOn,
+  failureObstacle,
   NO_QUORUM,
   promotionObstacle,
   unavailability,
@@ -154,9 +155,13 @@ function missingSecondary(
         ]
       : [
           `Pacemaker has not started an instance of ${resource} on another node`,
-          `${wait}, read /var/log/pacemaker/pacemaker.log on ${cluster.dc ?? 'the DC'}`,
+          `${wait}, ${readSchedulerLog(cluster)}`,
         ])
   );
+}
+
+function readSchedulerLog({ dc }: ClusterStatus): string {
+  return `read /var/log/pacemaker/pacemaker.log on ${dc ?? 'the DC'}`;
 }
 
 function lastFailedAction(
@@ -167,7 +172,7 @@ function lastFailedAction(
   const failure = failuresOf(cluster, resource).findLast(({ node }) =>
     nodes.some(({ name }) => name === node),
   );
-  return failure && [failure.summary, `fix the cause, then run: pcs resource cleanup ${resource}`];
+  return failure && failureObstacle(failure.summary, resource);
 }
 
 /** A complete replica protects the guest only if Pacemaker could promote it. */
@@ -178,6 +183,12 @@ function assessFailover(
 ): Verdict {
   const replica = instances.find(({ status }) => status.startsWith('in sync'));
   if (!cluster.quorate) return verdict('unprotected', ...NO_QUORUM);
+  // The primary learns of the end of the sync first. After a short sync, the last report is still `empty`.
+  const receiver = instances.find(({ status }) => status.startsWith('receiving') || status === 'empty');
+  if (!replica && receiver) {
+    const why = 'the initial sync is complete, and the secondary has not confirmed it yet';
+    return verdict('syncing', why, `kemari status ${resource} --wait`);
+  }
   if (!replica)
     return verdict(
       'unprotected',
@@ -219,5 +230,7 @@ function assessAbsence({ resource, instances }: VmEvidence, cluster: ClusterStat
   if (promoted && !instances.some(({ node }) => node === promoted.node))
     return verdict('unknown', `${promoted.node} reports no state`, `run on ${promoted.node}: kemari status`);
   const failure = lastFailedAction(cluster, resource, cluster.nodes);
-  return verdict('down', ...(failure ?? ['no node runs the guest', `if it does not start, ${explain}`]));
+  // Only an instance can tell why it refuses the promotion.
+  const next_step = instances.length > 0 ? explain : readSchedulerLog(cluster);
+  return verdict('down', ...(failure ?? ['no node runs the guest', `if it does not start, ${next_step}`]));
 }

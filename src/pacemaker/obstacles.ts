@@ -30,7 +30,18 @@ export function banOn(
     .filter(({ id }) => !`${id}-`.startsWith(`${constraintId(resource)}-`))
     .filter(({ promoted_only }) => role === 'primary' || !promoted_only)
     .find((one) => one.node === node && names.includes(one.resource));
-  return ban && [`the constraint ${ban.id} bans ${resource} from ${node}`, `pcs constraint remove ${ban.id}`];
+  return ban && banObstacle(ban.id, resource, node);
+}
+
+export function banObstacle(constraint: string, resource: string, node: string): Obstacle {
+  return [
+    `the constraint ${constraint} bans ${resource} from ${node}`,
+    `pcs constraint remove ${constraint}`,
+  ];
+}
+
+export function failureObstacle(summary: string, resource: string): Obstacle {
+  return [summary, `fix the cause, then run: pcs resource cleanup ${resource}`];
 }
 
 /** Returns undefined if Pacemaker would promote a replica on `node`. */

@@ -250,6 +250,16 @@ test.each<[string, ClusterStatus | string, Attributes, VmState, RegExp]>([
     'unknown',
     /no quorum.*"Nothing starts after a node is lost"/,
   ],
+  [
+    'a secondary whose report lags',
+    cluster(),
+    [['protected'], ['receiving 90%']],
+    'syncing',
+    /sync is complete/,
+  ],
+  ['a report that lags a short sync', cluster(), [['protected'], ['empty']], 'syncing', /sync is complete/],
+  ['an outdated replica', cluster(), [['protected'], ['outdated']], 'unprotected', /no other node reports/],
+  ['no instance', cluster({ instances: [] }), [], 'down', /does not start, read \S+pacemaker.log/],
   ['no guest', cluster(), [['empty'], ['empty']], 'down', /no node runs the guest/],
   [
     'a disabled resource',
