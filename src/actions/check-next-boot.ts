@@ -17,6 +17,7 @@ import { initialParameters, recordedParameters } from '../pacemaker/workarounds/
 import { readLaunch, readSpec } from '../state/launch.js';
 import { readSettingsRecord } from '../state/settings-record.js';
 import { ADDRESS_NAMES } from '../supervisor/settings/apply-settings.js';
+import { checkCapacity } from './check-capacity.js';
 import { checkStart } from './check-start.js';
 
 /** `kemari check-start`: prints why the running instance could not start again with the configured parameters, if so. */
@@ -34,6 +35,7 @@ export async function checkStartCommand(resource: string, env: Environment): Pro
     await checkHostOnce(vm, paths);
     const [missing] = await missingForNetwork(vm, hostProbes());
     if (missing !== undefined) throw new AgentError('missing-requirement', missing);
+    await checkCapacity(paths, vm, values);
   } catch (error) {
     // A cluster or a resolver that does not answer says nothing about the next start.
     if (!(error instanceof AgentError && error.code === 'unavailable')) writeAll(1, messageOf(error));

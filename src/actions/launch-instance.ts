@@ -29,7 +29,7 @@ import { dropSupersededRestore } from './superseded-restore.js';
 import { chooseParameters, chooseUsableEndpoints, peersAtStart } from './start-settings.js';
 import { writeSyncRecord } from '../state/sync-record.js';
 import { publishStoppedState } from './offline/publish-state.js';
-import { publishUtilization } from './utilization.js';
+import { publishUtilization, reserveCapacity } from './utilization.js';
 import type { Element } from '../common/xml.js';
 
 /** Checks the configuration, creates the run directory and starts the supervisor. @returns the exit code */
@@ -49,6 +49,7 @@ export async function launchInstance(
     return exitCode.configured;
   }
   if (cib && !values.allow_unfenced) requireFencing(cib);
+  const fits = !cib || (await reserveCapacity(env, cib, vm, values, deadline));
   await completeSettingsAtStart(cib, env);
   const endpoints = await chooseUsableEndpoints(paths, env, chosen, cib, deadline);
   const { node, ends, port: default_port, corosync_link = null } = endpoints;
@@ -87,6 +88,7 @@ export async function launchInstance(
     const child = await startSupervisor(paths, env);
     const status = await awaitSupervisor(paths, child, deadline - monotonic());
     if (status.phase === 'running') {
+      if (!fits) return exitCode.ok;
       // A failure to set the utilization must not fail the start.
       const left = Math.max(deadline - monotonic(), 1);
       await bounded(

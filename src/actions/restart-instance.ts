@@ -14,6 +14,7 @@ import { coldBootNames, differingNames, textsOf } from '../pacemaker/parameter-t
 import { readParameters } from '../pacemaker/parameters.js';
 import { hasEditedDomain } from '../state/pending-changes.js';
 import { spawnBackground } from './background-process.js';
+import { checkCapacity } from './check-capacity.js';
 import { checkStart } from './check-start.js';
 import { contextOf } from './context.js';
 import { isEmpty } from './is-empty.js';
@@ -29,7 +30,8 @@ export async function restartBeforeBoot(paths: ResourcePaths, given: Environment
   const changed = differingNames(paths.resource, coldBootNames, initial, textsOf(env));
   if (changed.length === 0 && !(await hasEditedDomain(paths))) return;
   try {
-    await checkStart(readParameters(env), paths, env);
+    const values = readParameters(env);
+    await checkCapacity(paths, (await checkStart(values, paths, env)).vm, values);
   } catch (error) {
     writeAll(2, `${messageOf(error)}: the previous values remain in effect\n`);
     return;

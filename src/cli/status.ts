@@ -6,6 +6,7 @@ import { writeAll } from '../common/write-all.js';
 import { resourceOfArgument } from '../actions/context.js';
 import { clusterDenial } from '../pacemaker/cluster-access.js';
 import { describeInstance } from '../monitoring/describe-instance.js';
+import { explainAbsence } from '../monitoring/explain-absence.js';
 import { readOverview, type Overview, type VmOverview } from '../monitoring/overview.js';
 import { readHazards, type Hazards } from '../monitoring/read-hazards.js';
 import { summarize } from '../monitoring/summary.js';
@@ -40,7 +41,7 @@ export async function status(options: StatusOptions, env: Environment): Promise<
     if (options.json) printJson(first, new Map(), options);
     return isCheck ? exitCode.generic : exitCodeOf['not-permitted'];
   }
-  const overview = options.check ? await awaitArming(first, read) : first;
+  const overview = await explainAbsence(options.check ? await awaitArming(first, read) : first);
   const hazards = await readHazards(overview);
   const isDenied = overview.vms.some(({ local }) => local.details.denied);
   if (options.json && isDenied)

@@ -255,3 +255,12 @@ export function descendants(element: Element, name: string): Element[] {
 export function escapeAttribute(text: string): string {
   return text.replace(/[<>&"'\n\t]/g, (sign) => `&#${sign.charCodeAt(0)};`);
 }
+
+/** Serializes an element without its text. @param content replaces the children */
+export function elementXml(
+  { name, attributes, children }: Pick<Element, 'name' | 'attributes' | 'children'>,
+  content: string = children.map((child) => elementXml(child)).join(''),
+): string {
+  const pairs = [...attributes].map(([key, value]) => ` ${key}="${escapeAttribute(value)}"`);
+  return `<${name}${pairs.join('')}>${content}</${name}>`;
+}

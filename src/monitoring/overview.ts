@@ -61,6 +61,8 @@ export interface VmOverview {
   readonly local: LocalInstance;
   /** Whether the resource has a run directory on this node. */
   readonly is_local: boolean;
+  /** Present unless the reason is that of `assess`. A setting of the cluster may explain a `boot` advice, but no `final` one. */
+  readonly advice?: 'boot' | 'final';
 }
 
 export interface Overview {
@@ -104,7 +106,9 @@ export async function readOverview(
       pending_changes: changes.get(node) ?? [],
     }));
     const evidence = evidenceOf(resource, await cluster, instance.report, published);
-    const advised = await withNewestNode(evidence, await withBootAdvice(evidence, protectionOf(evidence)));
+    const assessed = protectionOf(evidence);
+    const booting = await withBootAdvice(evidence, assessed);
+    const advised = await withNewestNode(evidence, booting);
     const fenced = await withFailedFencing(evidence, advised, fencingRecords);
     const protection = await withJournal(evidence, fenced, env, configuration);
     const witness = await readWitness(resource, protection, instance.details, configuration);
@@ -123,6 +127,8 @@ export async function readOverview(
       host_hazards: await withoutReturnedPeers(resource, reported),
       local: instance,
       is_local: local.includes(resource),
+      ...(booting.reason !== assessed.reason && { advice: 'boot' }),
+      ...((protection.reason !== booting.reason || isOnJournal(evidence)) && { advice: 'final' }),
     };
   };
   // Start with the known resources, so that a hung cluster causes only one timeout.
@@ -168,6 +174,11 @@ async function withoutReturnedPeers(resource: string, hazards: ReportedHazard[])
   if (!hazards.some(awaited)) return hazards;
   const states = await queryAttributes(attributeName('node_state', resource));
   return hazards.filter((hazard) => !states.has(awaited(hazard) ?? ''));
+}
+
+/** A guest on a failover journal gets no replica in any case. */
+function isOnJournal({ instances }: VmEvidence): boolean {
+  return instances.some(({ condition }) => condition?.cause?.code === 'failover-journal');
 }
 
 function firstLineOf(error: unknown): string {

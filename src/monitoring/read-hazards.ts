@@ -1,4 +1,6 @@
 // Collects the hazards that `kemari status` reports: settings and faults that would cost a guest later.
+import { monotonic } from '../common/clock.js';
+import { messageOf, quote } from '../common/error.js';
 import type { Element } from '../common/xml.js';
 import type { ClusterStatus } from '../pacemaker/cluster-status.js';
 import { parseCmap } from '../pacemaker/corosync-links.js';
@@ -9,7 +11,10 @@ import { flag, resourceNames } from '../pacemaker/parameter-kinds.js';
 import { quorumHazard, quorumVotes } from '../pacemaker/quorum-votes.js';
 import { readResourceSettings } from '../pacemaker/resource-settings.js';
 import { vmResources } from '../pacemaker/resources.js';
-import { cibConfiguration, corosyncMap } from '../pacemaker/tools.js';
+import { cib as wholeCib, cibConfiguration, corosyncMap } from '../pacemaker/tools.js';
+import { ASK_MS, schedulerOf } from '../pacemaker/what-if/ask.js';
+import { attributeHazards, dependsOnAttributes } from '../pacemaker/what-if/attribute-hazards.js';
+import { copyOf } from '../pacemaker/what-if/cib-copy.js';
 import type { InstanceStatus } from './local-instance.js';
 import type { Overview } from './overview.js';
 
@@ -26,6 +31,12 @@ export async function readHazards({ cluster, vms }: Overview): Promise<Hazards> 
     corosyncMap().catch(() => ''),
   ]);
   const quorum = votes && quorumHazard(votes, parseCmap(map).has('quorum.device.model'));
+  const placement =
+    root &&
+    (await readAttributeHazards(
+      root,
+      enabled.map(({ resource }) => resource),
+    ));
   return new Map(
     enabled.map(({ resource, protection, host_hazards, local }) => {
       const vm = root && readResourceSettings(root, resource);
@@ -42,10 +53,29 @@ export async function readHazards({ cluster, vms }: Overview): Promise<Hazards> 
           ...(root ? disabledPredecessors(root, cluster, resource) : []),
           ...(quorum ? [quorum] : []),
           ...(root && vm ? [...fencing, ...hazardsOf(root, vm)] : []),
+          ...(placement?.get(resource) ?? []),
         ],
       ];
     }),
   );
+}
+
+/** Runs the scheduler if a setting depends on node attributes. A failure is a hazard, because it may hide one. */
+export async function readAttributeHazards(
+  configuration: Element,
+  resources: readonly string[],
+): Promise<Hazards> {
+  if (!dependsOnAttributes(configuration)) return new Map();
+  try {
+    const copy = copyOf(await wholeCib());
+    return await attributeHazards(copy, schedulerOf(copy, monotonic() + ASK_MS), resources);
+  } catch (error) {
+    const hazard = {
+      reason: `failed to check the rules on node attributes: ${quote(messageOf(error))}`,
+      next_step: 'run the command again; if it fails again, check the configuration: crm_verify --live-check',
+    };
+    return new Map(resources.map((resource) => [resource, [hazard]]));
+  }
 }
 
 /** Reports a local instance from before release 0.8.0. Pure. */

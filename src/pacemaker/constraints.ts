@@ -64,17 +64,26 @@ export function matchesPattern(pattern: string | undefined, id: string): boolean
   }
 }
 
+/** The resource set of a location constraint that has one of these names. */
+function setWith({ children }: Element, names: readonly string[]): Element | undefined {
+  return children.find((one) => descendants(one, 'resource_ref').some((ref) => names.includes(idOf(ref))));
+}
+
+export function locationsOf(cib: Element, resource: Element): Element[] {
+  const names = namesOf(cib, resource);
+  return descendants(cib, 'rsc_location').filter(
+    (location) =>
+      names.includes(location.attributes.get('rsc') ?? '') ||
+      matchesPattern(location.attributes.get('rsc-pattern'), idOf(resource)) ||
+      setWith(location, names) !== undefined,
+  );
+}
+
 export function preferencesOf(cib: Element, resource: Element): Preference[] {
   const names = namesOf(cib, resource);
-  return descendants(cib, 'rsc_location').flatMap((location) => {
+  return locationsOf(cib, resource).flatMap((location) => {
     const { attributes, children } = location;
-    const set = children.find((one) =>
-      descendants(one, 'resource_ref').some((ref) => names.includes(idOf(ref))),
-    );
-    const applies =
-      names.includes(attributes.get('rsc') ?? '') ||
-      matchesPattern(attributes.get('rsc-pattern'), idOf(resource));
-    if (!set && !applies) return [];
+    const set = setWith(location, names);
     const role = set?.attributes.get('role') ?? attributes.get('role');
     return [location, ...children.filter(({ name }) => name === 'rule')]
       .map((one) => ({

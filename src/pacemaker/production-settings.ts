@@ -7,7 +7,7 @@
 // Infinite stickiness ties with any preference, and does not affect the promotion. The operator can lower the stickiness, and a
 // push can delete it. The only copy of a guest therefore also publishes an infinite promotion score. A protected primary never
 // does, because that score would block a move.
-import { descendants, escapeAttribute, type Element } from '../common/xml.js';
+import { descendants, elementXml, type Element } from '../common/xml.js';
 import { isYes } from './cib.js';
 import { isPrimaryMonitor, readResourceSettings, type ResourceSettings } from './resource-settings.js';
 import { idOf } from './resources.js';
@@ -117,15 +117,6 @@ function obsoletePairs(vm: ResourceSettings): string[] {
       ({ name }) => vm.resourceDefault(name) !== undefined || (name === STICKINESS && vm.has_spare_nodes),
     )
     .map(({ id, value }) => `//nvpair[@id='${id}' and @value='${value}']`);
-}
-
-function elementXml({
-  name,
-  attributes,
-  children,
-}: Pick<Element, 'name' | 'attributes' | 'children'>): string {
-  const pairs = [...attributes].map(([key, value]) => ` ${key}="${escapeAttribute(value)}"`);
-  return `<${name}${pairs.join('')}>${children.map(elementXml).join('')}</${name}>`;
 }
 
 /** Updates for `cibadmin --replace` that remove an added on-fail where it would hide a default. */

@@ -3,9 +3,9 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { attributeName } from '../common/node-attributes.js';
-import { descendants } from '../common/xml.js';
+import { descendants, type Element } from '../common/xml.js';
 import { isYes, parseCib } from './cib.js';
-import { readClusterStatus, type ClusterStatus } from './cluster-status.js';
+import { readClusterStatus, type ClusterStatus, type InstanceStatus } from './cluster-status.js';
 import { parseScore } from './resource-settings.js';
 import { isSiteStopped } from './site-stop.js';
 import { tool } from './tools.js';
@@ -85,12 +85,23 @@ export function withBannedScore(cib: string, resource: string, node: string): st
     .join('');
 }
 
+function outcomeOf(output: Element): ClusterStatus {
+  const outcome = readClusterStatus({ ...output, children: descendants(output, 'revised_cluster_status') });
+  if (outcome.nodes.length === 0) throw new AgentError('protocol', 'crm_simulate has reported no result');
+  return outcome;
+}
+
+/** The instances after the next transition of this CIB, without their instance numbers. See `what-if/ask.ts`. */
+export async function placementIn(text: string, timeout_ms: number): Promise<InstanceStatus[]> {
+  const { output } = await runScheduler(['--simulate'], timeout_ms, undefined, { text });
+  return outcomeOf(output).instances.map((one) => ({ ...one, resource: one.resource.replace(/:\d+$/, '') }));
+}
+
 /** The next transition and its result. */
 export async function simulate(timeout_ms: number, assumed?: string, file?: string): Promise<Simulation> {
   const input = file === undefined ? undefined : { file };
   const { output, graph, cib, quorate } = await runScheduler(['--simulate'], timeout_ms, assumed, input);
-  const outcome = readClusterStatus({ ...output, children: descendants(output, 'revised_cluster_status') });
-  if (outcome.nodes.length === 0) throw new AgentError('protocol', 'crm_simulate has reported no result');
+  const outcome = outcomeOf(output);
   return {
     ...graph,
     outcome: { ...outcome, quorate },

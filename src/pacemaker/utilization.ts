@@ -13,9 +13,9 @@ const ATTRIBUTES = [
 ] as const;
 
 type Switch = (typeof ATTRIBUTES)[number][1];
-type Attribute = readonly [name: string, value: string];
+export type Utilization = readonly (readonly [name: string, value: string])[];
 
-export function wantedUtilization(size: GuestSize, isEnabled: (parameter: Switch) => boolean): Attribute[] {
+export function wantedUtilization(size: GuestSize, isEnabled: (parameter: Switch) => boolean): Utilization {
   return ATTRIBUTES.filter(([, parameter]) => isEnabled(parameter)).map(([name, , key]) => [
     name,
     String(size[key]),
@@ -23,7 +23,7 @@ export function wantedUtilization(size: GuestSize, isEnabled: (parameter: Switch
 }
 
 /** Leaves an existing value alone, because two nodes can have different versions of the domain XML. */
-export function missingUtilization(vm: VmResource, size: GuestSize): Attribute[] {
+export function missingUtilization(vm: VmResource, size: GuestSize): Utilization {
   const isEnabled = (name: Switch) => {
     const parsed = parameters[name].kind.parse(vm.parameters.get(name) ?? parameters[name].fallback);
     return 'value' in parsed && parsed.value;

@@ -1,27 +1,28 @@
 // Restores what the agent has added to the CIB's configuration. A push from configuration management deletes all of it.
-import { stat } from 'node:fs/promises';
 import { monotonic } from '../../common/clock.js';
 import type { Element } from '../../common/xml.js';
+import { configurationTime } from '../../pacemaker/configuration-time.js';
 import { parseConstraint } from '../../pacemaker/fencing-constraint.js';
 import { canOutweighSoleCopy, hasPromotedConstraint } from '../../pacemaker/hazards.js';
 import { completeSettings } from '../../pacemaker/production-settings.js';
 import { readResourceSettings } from '../../pacemaker/resource-settings.js';
 import { vmResources } from '../../pacemaker/resources.js';
 import { lacksReservation, reservationUpdate } from '../../pacemaker/sync-ports.js';
-import { modifyCib, setUtilization } from '../../pacemaker/tools.js';
+import { modifyCib } from '../../pacemaker/tools.js';
 import { placeConstraint } from '../../pacemaker/update-constraint.js';
+import { updateUtilization } from '../../pacemaker/update-utilization.js';
 import { missingUtilization } from '../../pacemaker/utilization.js';
 import { readSpec } from '../../state/launch.js';
 import { readSyncRecord } from '../../state/sync-record.js';
 import { isSoleCopy } from '../model/score-attribute.js';
 import type { SupervisorParts } from './parts.js';
 
-/** Pacemaker replaces this file after each change of the configuration. */
-const CIB_FILE = '/var/lib/pacemaker/cib/cib.xml';
+/** The versions of the configuration that have no room for the missing utilization. The scheduler sees each only once. */
+const overflowing = new WeakSet<object>();
 
 /** Notices a change of the configuration without starting a process. The periodic check does not depend on it. */
 export async function watchCibFile({ store }: SupervisorParts): Promise<void> {
-  const mtime_ms = (await stat(CIB_FILE).catch(() => undefined))?.mtimeMs;
+  const mtime_ms = await configurationTime();
   if (mtime_ms !== undefined && mtime_ms !== store.model.cib_change?.mtime_ms)
     store.update({ cib_change: { at: monotonic(), mtime_ms } });
 }
@@ -69,11 +70,16 @@ async function restoreConstraint(
 }
 
 /** Restores the port reservation and the utilization from the running instance. */
-async function restorePrimitive({ launch, paths }: SupervisorParts, cib: Element): Promise<void> {
+async function restorePrimitive({ launch, paths, store, log }: SupervisorParts, cib: Element): Promise<void> {
   const vm = vmResources(cib).find(({ id }) => id === launch.resource);
   if (!vm) return;
   const port = (await readSyncRecord(paths))?.default_port;
   if (port !== undefined && lacksReservation(cib, vm)) await modifyCib(reservationUpdate(cib, vm, port));
-  for (const [name, value] of missingUtilization(vm, (await readSpec(paths)).machine))
-    await setUtilization(vm.id, name, value);
+  const missing = missingUtilization(vm, (await readSpec(paths)).machine);
+  const { cib_change } = store.model;
+  if (missing.length === 0 || (cib_change && overflowing.has(cib_change))) return;
+  const overflow = await updateUtilization(vm.id, missing);
+  if (!overflow) return;
+  log.warn({ trouble: overflow.message }, 'did not restore the utilization');
+  if (cib_change) overflowing.add(cib_change);
 }

@@ -1,0 +1,3 @@
+import { capacityScenarios } from './capacity.js';
+
+capacityScenarios();

@@ -1,0 +1,3 @@
+import { capacityScenarios } from '../admin/capacity.js';
+
+capacityScenarios('trixie');
