@@ -10,8 +10,6 @@ const LOG_INTERVAL_MS = 10_000;
 const CLEAR_LINE = '\r\x1b[K';
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
-export { formatBytes };
-
 /** Writes to stderr. A terminal may have hung up. */
 export function show(text: string): void {
   try {

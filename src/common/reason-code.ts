@@ -28,6 +28,7 @@ export const reasonCodes = [
   'slow-link',
   'health-check',
   'agent-silent',
+  'file-systems-frozen',
   'guest-unreachable',
   'network-missing',
   'network-recovering',

@@ -56,6 +56,9 @@ const REMEDIES: Readonly<Record<ReasonCode, (node: string, resource: string, clo
   'health-check': (node, resource) => `check the guest; run on ${node}: kemari console ${resource}`,
   'agent-silent': (node, resource) =>
     `start qemu-guest-agent in the guest; if the guest hangs, run on ${node}: kemari reset ${resource}`,
+  // Only the supervisor knows the path of the guest agent's socket.
+  'file-systems-frozen': (node) =>
+    `unless a backup still needs the freeze, run the command from the reason on ${node}`,
   'device-ejected': (_node, _resource, clone) =>
     `move the guest: pcs resource move ${clone} --promoted; then scan for hardware in the guest (Linux: echo 1 >/sys/bus/pci/rescan), or reboot it`,
   'slow-link': () => 'check the speed, load and packet loss of the sync link (see docs/sizing.md)',

@@ -329,6 +329,7 @@ const REMEDIES: Record<ReasonCode, readonly [condition: keyof typeof REPORTS, no
     'disk-failing': ['unhealthy', '', /kernel log on n1/],
     'health-check': ['unhealthy', '', /run on n1: kemari console vm1$/],
     'agent-silent': ['unhealthy', '', /^start qemu-guest-agent .* run on n1: kemari reset vm1$/],
+    'file-systems-frozen': ['unhealthy', '', /run the command from the reason on n1$/],
     'device-ejected': ['unhealthy', '', /pcs resource move vm1-clone --promoted; .*rescan/],
     'slow-link': ['unhealthy', '', /packet loss of the sync link/],
     'guest-unreachable': ['unhealthy', '', /^repair this on n1; the guest moves by itself/],

@@ -1,5 +1,5 @@
 // Checks that the copies of an adoption fit on the other nodes. Pure.
-import { formatBytes } from '../progress.js';
+import { formatBytes } from '../../common/format-bytes.js';
 import type { Place } from './report.js';
 
 export interface Demand {

@@ -46,8 +46,8 @@ export class AgentWatch {
     if (this.#frozenAnswers < limits.agent_misses) return undefined;
     const thaw = ['python3', '-c', THAW_SCRIPT, this.#socket].map(shellWord).join(' ');
     return coded(
-      'health-check',
-      `the guest cannot write, because a program has left its file systems frozen; unless a backup still needs that, run on the primary: ${thaw}`,
+      'file-systems-frozen',
+      `the guest cannot write, because a program has left its file systems frozen; this command thaws them: ${thaw}`,
     );
   }
 

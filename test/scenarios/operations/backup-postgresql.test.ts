@@ -102,7 +102,7 @@ test('a freeze that another program has left fails the check, until the printed 
   await expect.poll(async () => (await check()).stdout, POLL).toContain(LEFT_FROZEN);
   const { exit_code, stdout } = await check();
   expect(exit_code).toBe(1);
-  await guest.lab.node(primary).run(['sh', '-c', /run on the primary: (.*)/.exec(stdout)?.[1] ?? 'false']);
+  await guest.lab.node(primary).run(['sh', '-c', /thaws them: (.*)/.exec(stdout)?.[1] ?? 'false']);
   await verifier.waitForEntries(10);
   await verifier.close();
   await expect.poll(async () => (await check()).exit_code, POLL).toBe(0);
