@@ -6,7 +6,7 @@ import { limits } from '../../common/limits.js';
 import { pathsOf, type Environment } from '../../common/paths.js';
 import { diskModeOf } from '../../config/replicated-disks.js';
 import { nameOfSource } from '../../domain/disk-source.js';
-import { readOverview } from '../../monitoring/overview.js';
+import { readOverview, type Overview } from '../../monitoring/overview.js';
 import { failuresOf } from '../../pacemaker/cluster-status.js';
 import { valuesOf } from '../../pacemaker/parameter-texts.js';
 import { cib, clusterStatus } from '../../pacemaker/tools.js';
@@ -14,6 +14,7 @@ import { describeVm } from '../../tune/describe.js';
 import { tuningRisks } from '../../tune/missing-tuning.js';
 import { planTuning } from '../../tune/plan.js';
 import { formatFindings } from '../check-config.js';
+import { awaitArming } from '../check-protection.js';
 import { formatNotices, section } from '../import-domain.js';
 import { parseBridges, parseDrops } from '../import-options.js';
 import { tuningForNewVm } from '../new-vm-tuning.js';
@@ -283,6 +284,9 @@ async function awaitProtection(session: Session, resource: string, mayGiveUp: bo
 /** The VM is protected, so an error here must not fail the command. */
 async function describeGap(session: Session, resource: string): Promise<object | null> {
   try {
+    // A new pair arms a few seconds after it is protected, and the prediction depends on that.
+    const read = (): Promise<Overview> => readOverview(session.env, resource);
+    await awaitArming(await read(), read);
     const { vms, changes, advice } = planTuning(await collectTuneEvidence(await cib()), undefined, false);
     const forecast = vms.find((vm) => vm.resource === resource);
     if (!forecast) return null;

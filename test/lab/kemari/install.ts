@@ -33,7 +33,8 @@ export async function shareKey(lab: Lab): Promise<void> {
 /** Copies a key file from the first host to the others, and returns its contents. */
 export async function copyKey(lab: Lab, path: string): Promise<string> {
   const [first = '', ...others] = lab.machines;
-  const key = await lab.node(first).run(['cat', path]);
+  // `run` removes the last newline, and kemari adopt compares whole files.
+  const key = `${await lab.node(first).run(['cat', path])}\n`;
   await Promise.all(
     others.map(async (name) => {
       const node = lab.node(name);

@@ -28,7 +28,9 @@ beforeAll(async () => {
 useProtectedGuest(() => guest);
 
 test('an adopted VM gets the same failover as the earlier one', async () => {
-  expect(await adopt(2, '/var/lib/vm2.img')).toContain("'witness=n1 n2 n3' meta requires=quorum promotable");
+  const output = await adopt(2, '/var/lib/vm2.img');
+  expect(output).toContain("'witness=n1 n2 n3' meta requires=quorum promotable");
+  expect(output).toMatch(/Loss of the primary\s+now +[\d.]+ s +\(detection [\d.]+ s, promotion/);
   await new ProtectedGuest(guest.lab, 2).armed();
   await expectEqualGaps(guest, 2);
   expect(await tuningFindings(guest)).toEqual([]);
