@@ -194,7 +194,7 @@ export const limits = {
   /** The share of its remaining time for which a demote waits for a sync, and its poll interval. */
   postpone_after_share: 0.75,
   postpone_poll_ms: 1_000,
-  /** How long such a demote holds other actions up for a short sync, and for the failover of another VM to its node. */
+  /** How long such a demote holds other actions up for a short sync. */
   postpone_grace_ms: 4_000,
   /** Outlasts the way of a signal to pacemakerd into the CIB. */
   postpone_recheck_ms: 2_000,

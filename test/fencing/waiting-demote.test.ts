@@ -1,5 +1,6 @@
 // The decisions of a waiting demote, on the transitions of the real scheduler.
 import { rename } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { execa } from 'execa';
 import { expect } from 'vitest';
 import { localAction } from '../../src/fencing/scheduled-steps.js';
@@ -216,4 +217,16 @@ testWithPacemaker("only the administrator's maintenance keeps another VM from th
   expect(await promotes('reboot', 'true')).toBe(false);
   expect(await promotes('reboot', 'y')).toBe(true);
   expect(await promotes('forever', 'y')).toBe(false);
+});
+
+testWithPacemaker('the upgrade step deletes the maintenance that release 0.8.0 has left', async () => {
+  await CibFile.protected();
+  const set = `<instance_attributes id="kemari-postpone-vm1" score="INFINITY">
+    <nvpair id="kemari-postpone-vm1-maintenance" name="maintenance" value="yes"/></instance_attributes>`;
+  await execa('cibadmin', ['--modify', '--scope', 'nodes', '--xml-text', `<node id="1">${set}</node>`]);
+  const inMaintenance = async () => (await simulate(MINUTE_MS)).outcome.nodes.some((one) => one.maintenance);
+  expect(await inMaintenance()).toBe(true);
+  const [, step = ''] = /`(.*kemari-postpone-.*)`/.exec(await readFile('docs/upgrading.md', 'utf8')) ?? [];
+  await execa('bash', ['-c', step]);
+  expect(await inMaintenance()).toBe(false);
 });
