@@ -61,6 +61,8 @@ export async function demotionAfterPromote(
   // A restarted Pacemaker lacks the score until its probe.
   const { nodes } = await clusterView(resource, node, limits.cluster_tool_ms);
   if (nodes.get(node)?.role !== 'unpromoted') return undefined;
+  // In maintenance, a failed primary keeps its role, and the scheduler would demote the guest that has replaced it.
+  if ([...nodes.values()].some((one) => one.maintenance && one.role !== 'stopped')) return undefined;
   const graph = await nextTransition(limits.whole_cib_ms, `${resource}_promote_0@${node}`);
   return scheduledDemotion(graph, { resource, node });
 }

@@ -242,6 +242,7 @@ export function waitingMoveEvents(debian?: string): void {
     });
     await second.promotedOn(to);
     await second.state(to, ['protected'], POLL.timeout);
+    expect(await second.supervisorLogs()).not.toContain('demoting the guest');
     await expectWaiting();
   });
 

@@ -4,6 +4,7 @@ import { expect, test, vi } from 'vitest';
 import { monotonic } from '../../../src/common/clock.js';
 import { SerialQueue } from '../../../src/common/serial-queue.js';
 import { scheduledDemotion } from '../../../src/fencing/scheduled-steps.js';
+import { clusterView } from '../../../src/pacemaker/dc-query.js';
 import { pendingActions } from '../../../src/pacemaker/pending-actions.js';
 import { Store } from '../../../src/supervisor/model/store.js';
 import { Demoter } from '../../../src/supervisor/operations/demote.js';
@@ -15,9 +16,7 @@ vi.mock('../../../src/pacemaker/report-failure.js', () => ({
   IDLE: 'S_IDLE',
   controllerState: () => Promise.resolve('S_TRANSITION_ENGINE'),
 }));
-vi.mock('../../../src/pacemaker/dc-query.js', () => ({
-  clusterView: () => Promise.resolve({ nodes: new Map([['n1', { role: 'unpromoted' }]]) }),
-}));
+vi.mock('../../../src/pacemaker/dc-query.js');
 vi.mock('../../../src/supervisor/health/hanging-disks.js');
 vi.mock('../../../src/supervisor/operations/await-target.js');
 vi.mock('../../../src/supervisor/operations/swap-generation.js', () => ({
@@ -59,9 +58,13 @@ test.for([
   ['protected', 'pause', 301, 'idle', 'final'],
   ['solo', 'pause', 5, 'idle', 'final'],
   ['solo', 'pause', 600, 'busy', undefined],
+  ['solo', 'pause', 5, 'leaving the failed primary in maintenance', undefined],
 ] as const)(
   'a %s guest with the demotion %s after %i s, while Pacemaker is %s, gets the command %s',
   async ([state, outcome, age_s, pacemaker, expected]) => {
+    const n2 = { role: 'promoted', maintenance: pacemaker.endsWith('maintenance') };
+    const nodes = new Map(Object.entries({ n1: { role: 'unpromoted' }, n2 }));
+    vi.mocked(clusterView).mockResolvedValue({ nodes } as never);
     vi.mocked(scheduledDemotion).mockReturnValue(outcome);
     vi.mocked(pendingActions).mockResolvedValue(pacemaker === 'busy' ? [SLOW_START] : []);
     expect(await demotion(state, age_s)).toBe(expected);
