@@ -11,6 +11,7 @@ import { INFINITY, parseScore, readResourceSettings } from '../resource-settings
 import { idOf, primitives } from '../resources.js';
 import { ask, primaryIn, type Question, type Scheduler } from './ask.js';
 import {
+  allManaged,
   entriesOf,
   nameOf,
   newValue,
@@ -142,7 +143,7 @@ function questionOf(copy: CibCopy, resource: string): Question<WorstCase> | unde
   ];
   if (!clone || suspects.length === 0) return undefined;
   return {
-    given: [{ key: 'lowest score', edits: onAllNodes(copy, LOWEST, String(-INFINITY)) }],
+    given: [allManaged(copy), { key: 'lowest score', edits: onAllNodes(copy, LOWEST, String(-INFINITY)) }],
     conflicts: [],
     suspects,
     holds: (placement) => primaryIn(placement, resource) === undefined,

@@ -1,12 +1,20 @@
 // Finds out whether the nodes have room for a higher utilization of a VM.
-import { type Element } from '../../common/xml.js';
-import { namesOfNodes } from '../cib.js';
+import { descendants, type Element } from '../../common/xml.js';
+import { isYes, namesOfNodes } from '../cib.js';
 import type { InstanceStatus } from '../cluster-status.js';
 import { INFINITY, parseScore } from '../resource-settings.js';
 import { pairsOf, primitives, vmResources } from '../resources.js';
 import type { Utilization } from '../utilization.js';
 import { primaryIn, runsOn, type Placement, type Scheduler } from './ask.js';
-import { cleanup, entriesOf, failCounts, propertyOf, type Assumption, type CibCopy } from './cib-copy.js';
+import {
+  allManaged,
+  cleanup,
+  entriesOf,
+  failCounts,
+  propertyOf,
+  type Assumption,
+  type CibCopy,
+} from './cib-copy.js';
 
 export interface Overflow {
   /** The nodes on which Pacemaker would stop a resource. */
@@ -66,6 +74,18 @@ function repeatedStarts(copy: CibCopy, resource: string): Assumption[] {
     .map((node) => cleanup(copy, resource, node));
 }
 
+/** The guests of other agents that a move would reboot. */
+function rebootingGuests({ configuration }: CibCopy): string[] {
+  const migrates = (one: Element): boolean => isYes(pairsOf(one, 'meta_attributes').get('allow-migrate'));
+  return primitives(configuration)
+    .filter(({ base }) => ['VirtualDomain', 'Xen'].includes(base.attributes.get('type') ?? ''))
+    .filter(
+      ({ base, primitive }) =>
+        ![base, primitive, ...descendants(configuration, 'rsc_defaults')].some(migrates),
+    )
+    .map(({ id }) => id);
+}
+
 /** Another VM must keep each instance, and this VM its primary. Anything else may move. Pure. */
 function displaced(
   before: Placement,
@@ -99,15 +119,10 @@ export async function overflowOf(
     ([name, value]) => `<nvpair id="kemari-what-if-${name}" name="${name}" value="${value}"/>`,
   );
   const set = `<utilization id="kemari-what-if" score="INFINITY">${pairs.join('')}</utilization>`;
-  const given = repeatedStarts(copy, resource);
+  const given = [allManaged(copy), ...repeatedStarts(copy, resource)];
   const before = await scheduler(given);
   const after = await scheduler([...given, { key: 'utilization', edits: [['append', primitive, set]] }]);
-  const stopped = displaced(
-    before,
-    after,
-    resource,
-    vms.map(({ id }) => id),
-  );
+  const stopped = displaced(before, after, resource, [...vms.map(({ id }) => id), ...rebootingGuests(copy)]);
   if (stopped.length === 0) return undefined;
 
   const demands = demandsOf(copy);

@@ -123,3 +123,11 @@ export function cleanup(copy: CibCopy, primitive: string, node: string): Assumpt
     edits: [...history, ...failCounts(copy, primitive, node)].map(removal),
   };
 }
+
+/** Assumes the end of every maintenance. The scheduler would leave an unmanaged resource alone, but only until then. */
+export function allManaged({ root }: CibCopy): Assumption {
+  const off = pairsNamed(root, (name) => name === 'maintenance' || name === 'maintenance-mode');
+  const on = pairsNamed(root, (name) => name === 'is-managed');
+  const edits = [...off.map((pair) => newValue(pair, 'false')), ...on.map((pair) => newValue(pair, 'true'))];
+  return { key: 'all managed', edits };
+}

@@ -187,6 +187,12 @@ export function attributeHazardTests(debian?: string): void {
     expect(await hasPrimary(file)).toBe(true);
   });
 
+  test("a rule is also a hazard while the primary's node is in maintenance", async () => {
+    await prepare({ constraints: pingRuleXml() });
+    await setAttribute('maintenance', 'true', ['n1']);
+    expect(await hazards()).toHaveLength(1);
+  });
+
   test('an attribute counts unless it is only permanent', async () => {
     const file = await protectedCib(debian);
     await file.add('constraints', ruleXml('r', 'vm1-clone', BAN, 'rack eq 9'));

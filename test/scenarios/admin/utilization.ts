@@ -56,6 +56,36 @@ export function utilizationTests(debian?: string): void {
     expect((await updateUtilization('vm1', memory(400)))?.nodes).toEqual(['n2']);
   });
 
+  test.for([
+    'pcs resource meta vm2 is-managed=false',
+    'pcs node maintenance n1',
+    'pcs property set maintenance-mode=true',
+  ])('a VM keeps its room after: %s', async (command) => {
+    const file = await twoVms(600, 600);
+    await file.follow(command);
+    expect((await updateUtilization('vm1', memory(400)))?.message).toContain('would stop vm2 on n1, n2');
+  });
+
+  test.for([
+    ['false', 'would stop web on n1'],
+    ['true', 'fits'],
+  ] as const)(
+    'beside a VirtualDomain guest with allow-migrate=%s, a higher value %s',
+    async ([value, effect]) => {
+      const file = await protectedCib(debian);
+      await limitMemory(file, 600, 1000);
+      await file.add(
+        'resources',
+        `<primitive id="web" class="ocf" provider="heartbeat" type="VirtualDomain">
+      <meta_attributes id="web-meta"><nvpair id="web-migrate" name="allow-migrate" value="${value}"/></meta_attributes>
+      <utilization id="web-size"><nvpair id="web-memory" name="hv_memory" value="256"/></utilization></primitive>`,
+      );
+      await file.add('constraints', '<rsc_location id="web-on" rsc="web" node="n1" score="100"/>');
+      await file.settle();
+      expect((await updateUtilization('vm1', memory(400)))?.message ?? 'fits').toContain(effect);
+    },
+  );
+
   test('a VM without utilization gets its values', async () => {
     const file = await twoVms(600, 600);
     await file.edit((xml) => xml.replace(/<utilization id="vm1-.*?<\/utilization>/s, ''));
