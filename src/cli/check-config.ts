@@ -11,7 +11,7 @@ import type { Vm } from '../domain/vm.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { writeAll } from '../common/write-all.js';
 import { hostProbes } from '../host/probes.js';
-import { lacksDirectIo, NO_DIRECT_IO } from '../host/reachable.js';
+import { lacksDirectIo, NO_DIRECT_IO } from '../host/direct-io.js';
 import { warnOfDuplicates } from '../ownership/duplicates.js';
 import { resolveForCheck } from '../resolve/resolve-domain.js';
 import { describeInterface } from './describe-interface.js';

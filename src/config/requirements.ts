@@ -8,7 +8,7 @@ import { systemBios, videoBios } from '../host/bios.js';
 import { installCommand } from '../host/install-hint.js';
 import { mountsOf } from '../host/mounts.js';
 import { installedEmulator, isExecutable } from '../host/qemu.js';
-import { lacksDirectIo, NO_DIRECT_IO } from '../host/reachable.js';
+import { lacksDirectIo, NO_DIRECT_IO } from '../host/direct-io.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
 import { requiredDrive } from './boot-medium.js';
 import { requireJournalStaysUsable } from './journal-obstacle.js';

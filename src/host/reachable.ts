@@ -1,7 +1,5 @@
 // Tests access to files and storage. Child processes do that, because a process that is blocked on a hung disk cannot exit.
 import { execa } from 'execa';
-import { bounded } from '../common/bounded.js';
-import { limits } from '../common/limits.js';
 
 export interface FileStamp {
   readonly is_device: boolean;
@@ -39,21 +37,4 @@ export async function isReachable(path: string, { is_device }: FileStamp): Promi
     ? (['dd', `if=${path}`, 'of=/dev/null', 'bs=4096', 'count=1', 'iflag=direct', 'status=none'] as const)
     : (['stat', '--file-system', path] as const);
   return (await execa(program, args, { reject: false, stdio: 'ignore' })).exitCode === 0;
-}
-
-/** The rest of a sentence that begins with the path. */
-export const NO_DIRECT_IO =
-  'is on a file system without O_DIRECT: move it to one that supports O_DIRECT, such as ext4 or XFS';
-
-/** The engine opens every image with O_DIRECT. Reads nothing. Returns false if the file is missing or its storage hangs. */
-export async function lacksDirectIo(path: string): Promise<boolean> {
-  const opening = execa('dd', [`if=${path}`, 'iflag=direct', 'count=0'], {
-    ...{ reject: false, stdin: 'ignore', env: { LC_ALL: 'C' } },
-    ...{ timeout: limits.mounts_ms, killSignal: 'SIGKILL' },
-  } as const);
-  // open(2) fails with EINVAL.
-  return await bounded(`opening ${path}`, opening, limits.mounts_ms).then(
-    ({ stderr }) => stderr.endsWith(': Invalid argument'),
-    () => false,
-  );
 }
