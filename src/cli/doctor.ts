@@ -20,7 +20,9 @@ import { readSettings } from '../doctor/settings.js';
 import { readFirewallFiles } from '../host/firewall.js';
 import { readGuestsService } from '../host/libvirt-guests.js';
 import { freeBytes } from '../host/resources.js';
+import { explainAbsence } from '../monitoring/explain-absence.js';
 import { readOverview } from '../monitoring/overview.js';
+import { readAttributeHazards } from '../monitoring/read-hazards.js';
 import { quorumVotes } from '../pacemaker/quorum-votes.js';
 import {
   cib,
@@ -119,7 +121,11 @@ async function collectEvidence(
     Promise.all(settings.nodes.map(async (node) => [node, await fencersOf(node)] as const)),
     Promise.all(settings.vms.map(syncAddressesOf)),
   ]);
-  const overview = await readOverview(env, undefined, status);
+  const overview = await explainAbsence(await readOverview(env, undefined, status));
+  const rules = await readAttributeHazards(
+    configuration,
+    overview.vms.map(({ resource }) => resource),
+  );
   const cluster: DoctorEvidence = {
     settings,
     status,
@@ -129,7 +135,12 @@ async function collectEvidence(
     fencers: new Map(fencers),
     sync: new Set(sync.flatMap(({ addresses }) => [...addresses.values()])),
     default_links: new Map(sync.flatMap(({ vm, link }) => (link === undefined ? [] : [[vm.id, link]]))),
-    host_hazards: new Map(overview.vms.map(({ resource, host_hazards }) => [resource, host_hazards])),
+    host_hazards: new Map(
+      overview.vms.map(({ resource, host_hazards }) => [
+        resource,
+        [...host_hazards, ...(rules.get(resource) ?? [])],
+      ]),
+    ),
     protection: new Map(overview.vms.map(({ resource, protection }) => [resource, protection])),
   };
   const clocks = await Promise.all(

@@ -39,7 +39,7 @@ export interface DoctorEvidence {
   readonly default_links: ReadonlyMap<string, number>;
   /** Whether each VM is protected at the moment. */
   readonly protection: ReadonlyMap<string, Verdict>;
-  /** What the instances of each VM report about their hosts. */
+  /** What the instances of each VM report about their hosts, and what the scheduler says about its rules. */
   readonly host_hazards?: ReadonlyMap<string, readonly Hazard[]>;
 }
 

@@ -1,7 +1,8 @@
 // Finds the settings with which Pacemaker would discard a replica whose promote has failed and whose score is withheld. Pure.
 import type { Element } from '../common/xml.js';
+import { hasFiniteThreshold } from './fail-count.js';
 import { preferenceHazards, type Hazard } from './hazards.js';
-import { INFINITY, parseScore, type ResourceSettings } from './resource-settings.js';
+import { parseScore, type ResourceSettings } from './resource-settings.js';
 
 export interface PromoteHazard extends Hazard {
   /** `kemari tune --apply` removes only the cause `migration-threshold`. */
@@ -20,7 +21,7 @@ export function promoteHazardsOf(cib: Element, vm: ResourceSettings): PromoteHaz
   for (const hazard of vm.path.slice(0, 1).flatMap((clone) => preferenceHazards(cib, vm, clone, 0)))
     hazards.push({ cause: 'preference', ...hazard });
   const threshold = parseScore(vm.meta('migration-threshold'));
-  if (threshold > 0 && threshold < INFINITY)
+  if (hasFiniteThreshold(vm))
     hazards.push({
       cause: 'migration-threshold',
       reason: `${vm.id} has migration-threshold=${threshold}, so a failed promote could cost the replica`,

@@ -37,6 +37,9 @@ test('the usual ping rule is a hazard, and status names the attribute that exclu
     1,
     /HAZARD +the constraint \S+ can shut the guest down when the node attribute pingd/,
   );
+  expect(await run('kemari doctor || true')).toMatch(
+    /BAD +\S+.*: the constraint \S+ can shut the guest down/,
+  );
 
   await run('attrd_updater -n pingd -U 0', secondary);
   await followNextStep(guest, await awaitCheck(guest, 1, new RegExp(`from ${secondary}, where pingd is 0`)));
