@@ -17,14 +17,18 @@ import { readRecord } from '../state/read-record.js';
 
 const capacityRecord = v.object({ inputs: v.string(), overflow: v.nullable(v.string()) });
 
-/** A cluster that does not answer leaves the last answer in effect. @throws AgentError missing-requirement */
+/**
+ * A cluster that does not answer leaves the last answer in effect.
+ * @returns whether the answer is current
+ * @throws AgentError missing-requirement
+ */
 export async function checkCapacity(
   { resource, run_dir }: ResourcePaths,
   vm: GuestSize,
   values: ParameterValues,
-): Promise<void> {
+): Promise<boolean> {
   const wanted = wantedUtilization(vm, (parameter) => values[parameter]);
-  if (wanted.length === 0) return;
+  if (wanted.length === 0) return true;
   const file = join(run_dir, 'capacity-checked');
   const inputs = JSON.stringify([wanted, await configurationTime()]);
   let record = await readRecord(file, capacityRecord);
@@ -39,4 +43,5 @@ export async function checkCapacity(
     writeAll(2, `failed to check the capacity of the nodes: ${messageOf(error)}\n`);
   }
   if (typeof record?.overflow === 'string') throw new AgentError('missing-requirement', record.overflow);
+  return record?.inputs === inputs;
 }

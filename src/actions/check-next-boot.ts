@@ -16,9 +16,11 @@ import { readParameters, type ParameterValues } from '../pacemaker/parameters.js
 import { initialParameters, recordedParameters } from '../pacemaker/workarounds/parameter-record.js';
 import { readLaunch, readSpec } from '../state/launch.js';
 import { readSettingsRecord } from '../state/settings-record.js';
+import { writeStartInputs } from '../state/start-inputs.js';
 import { ADDRESS_NAMES } from '../supervisor/settings/apply-settings.js';
 import { checkCapacity } from './check-capacity.js';
 import { checkStart } from './check-start.js';
+import { listStartInputs, watchedProbes } from './list-start-inputs.js';
 
 /** `kemari check-start`: prints why the running instance could not start again with the configured parameters, if so. */
 export async function checkStartCommand(resource: string, env: Environment): Promise<number> {
@@ -29,13 +31,25 @@ export async function checkStartCommand(resource: string, env: Environment): Pro
   if (!parameters) return exitCode.ok;
   try {
     const values = readParameters(parameters);
-    const { vm } = await checkStart(values, paths, env);
-    await checkAgainstInstance(vm, values, paths);
+    // What the inputs of `list-start-inputs.ts` do not cover.
+    const uncovered = new Set<string>();
+    const host = watchedProbes(hostProbes(), () => uncovered.add('probe'));
+    const { vm } = await checkStart(values, paths, env, host);
+    const { node, vm_uuid } = await readLaunch(paths.launch);
+    if (vm.uuid !== vm_uuid)
+      throw new AgentError('bad-config', `${values.config} has another <uuid>: restore the UUID ${vm_uuid}`);
+    if (await hasRejectedAddresses(paths)) {
+      syncEndpoints(await addressesOf(values), values.sync_port, node);
+      uncovered.add('addresses');
+    }
     await checkDiskSources(vm, values, paths);
     await checkHostOnce(vm, paths);
-    const [missing] = await missingForNetwork(vm, hostProbes());
+    const [missing] = await missingForNetwork(vm, host);
     if (missing !== undefined) throw new AgentError('missing-requirement', missing);
-    await checkCapacity(paths, vm, values);
+    if (!(await checkCapacity(paths, vm, values))) uncovered.add('capacity');
+    // The run directory may be full, which has its own hazard. The supervisor then repeats the check.
+    if (uncovered.size === 0 && !vm.xen)
+      await writeStartInputs(paths, listStartInputs(vm, values, paths, env)).catch(() => undefined);
   } catch (error) {
     // A cluster or a resolver that does not answer says nothing about the next start.
     if (!(error instanceof AgentError && error.code === 'unavailable')) writeAll(1, messageOf(error));
@@ -43,14 +57,10 @@ export async function checkStartCommand(resource: string, env: Environment): Pro
   return exitCode.ok;
 }
 
-/** A start compares the UUID with state.json, and looks up the addresses. The instance has already tried those. */
-async function checkAgainstInstance(vm: Vm, values: ParameterValues, paths: ResourcePaths): Promise<void> {
-  const { node, vm_uuid } = await readLaunch(paths.launch);
-  if (vm.uuid !== vm_uuid)
-    throw new AgentError('bad-config', `${values.config} has another <uuid>: restore the UUID ${vm_uuid}`);
-  const { rejected = {} } = (await readSettingsRecord(paths.run_dir)) ?? {};
-  if (ADDRESS_NAMES.some((name) => name in rejected))
-    syncEndpoints(await addressesOf(values), values.sync_port, node);
+/** A start looks up the addresses. The instance has already tried those. */
+async function hasRejectedAddresses({ run_dir }: ResourcePaths): Promise<boolean> {
+  const { rejected = {} } = (await readSettingsRecord(run_dir)) ?? {};
+  return ADDRESS_NAMES.some((name) => name in rejected);
 }
 
 /** Another file lacks the writes that the guest has made since it was copied. */

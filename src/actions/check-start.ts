@@ -7,6 +7,7 @@ import { inspectConfig } from '../config/read-config.js';
 import { checkRequirements } from '../config/requirements.js';
 import { requireVm, type DomainReport } from '../domain/read-domain.js';
 import type { Vm } from '../domain/vm.js';
+import type { HostProbes } from '../host/probes.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
 import { withoutReplacedMedia } from '../state/changed-media.js';
 
@@ -18,8 +19,13 @@ export async function checkStart(
   values: ParameterValues,
   paths: ResourcePaths,
   env: Environment,
+  host?: HostProbes,
 ): Promise<{ readonly vm: Vm; readonly notices: DomainReport['notices'] }> {
-  const report = await inspectConfig(values.config, { qemu_commandline: values.allow_qemu_commandline });
+  const report = await inspectConfig(
+    values.config,
+    { qemu_commandline: values.allow_qemu_commandline },
+    host,
+  );
   const vm = requireVm(report, values.config);
   await checkRequirements(await withoutReplacedMedia(vm, paths), values, paths);
   await checkInstallation(env);
@@ -38,10 +44,13 @@ async function checkConsoleFolder(log: string, { log_dir }: ResourcePaths): Prom
   });
 }
 
+export function installedFiles(env: Environment): string[] {
+  return ['kemari-engine', 'libkemari_qemu.so'].map((name) => join(libraryDir(env), name));
+}
+
 /** @throws AgentError missing-requirement */
 export async function checkInstallation(env: Environment): Promise<void> {
-  for (const name of ['kemari-engine', 'libkemari_qemu.so']) {
-    const file = join(libraryDir(env), name);
+  for (const file of installedFiles(env)) {
     await access(file).catch((error: unknown) => {
       throw new AgentError('missing-requirement', `${file} does not exist: reinstall Kemari`, {
         cause: error,

@@ -5,7 +5,7 @@ import { limits } from '../common/limits.js';
 import { decodeXml } from '../common/xml.js';
 import { parseDomain, requireVm, type Allowed, type DomainReport } from '../domain/read-domain.js';
 import type { Vm } from '../domain/vm.js';
-import { hostProbes } from '../host/probes.js';
+import { hostProbes, type HostProbes } from '../host/probes.js';
 import { resolveForCheck, resolveForStart } from '../resolve/resolve-domain.js';
 
 /** @throws AgentError bad-config if the path is unreadable, not a regular file, or too large. */
@@ -47,8 +47,12 @@ export async function readConfigFile(path: string): Promise<string> {
  *
  * @throws AgentError bad-config if the file is unreadable or malformed.
  */
-export async function inspectConfig(path: string, allowed: Allowed): Promise<DomainReport> {
-  return await resolveForStart(parseDomain(await readConfigFile(path), path), allowed, hostProbes());
+export async function inspectConfig(
+  path: string,
+  allowed: Allowed,
+  host: HostProbes = hostProbes(),
+): Promise<DomainReport> {
+  return await resolveForStart(parseDomain(await readConfigFile(path), path), allowed, host);
 }
 
 /** Like {@link inspectConfig}. @throws AgentError bad-config with the first refusal. */

@@ -39,6 +39,11 @@ export function conversionRecord({ path }: Tpm): string {
   return `${path}.imported`;
 }
 
+/** The files that {@link checkSwtpm} and {@link isOutdatedImport} read. */
+export function tpmInputs(tpm: Tpm): string[] {
+  return [SWTPM, tpm.path, conversionRecord(tpm), join(tpm.libvirt_directory, SWTPM_STATE)];
+}
+
 /** What has happened to the two states since the last conversion. Without a record, both count as changed. */
 interface Changes {
   /** No guest has run from the file since its import. */

@@ -1,7 +1,7 @@
 import { stat } from 'node:fs/promises';
 
 /** Pacemaker replaces this file after each change of the configuration. */
-const CIB_FILE = '/var/lib/pacemaker/cib/cib.xml';
+export const CIB_FILE = '/var/lib/pacemaker/cib/cib.xml';
 
 /** When the configuration last changed, in Unix milliseconds. It needs no process. Undefined if the file is unreadable. */
 export async function configurationTime(): Promise<number | undefined> {

@@ -28,12 +28,16 @@ const settingsRecord = v.object({
 export type SettingsRecord = v.InferOutput<typeof settingsRecord>;
 
 /** @param directory the run directory or the state directory */
+export function settingsFile(directory: string): string {
+  return `${directory}/settings.json`;
+}
+
 export async function readSettingsRecord(directory: string): Promise<SettingsRecord | undefined> {
-  return await readRecord(`${directory}/settings.json`, settingsRecord);
+  return await readRecord(settingsFile(directory), settingsRecord);
 }
 
 export async function writeSettingsRecord(directory: string, record: SettingsRecord): Promise<void> {
-  const path = `${directory}/settings.json`;
+  const path = settingsFile(directory);
   await writeFile(`${path}.new`, `${JSON.stringify(record)}\n`, { mode: 0o600 });
   await rename(`${path}.new`, path);
 }

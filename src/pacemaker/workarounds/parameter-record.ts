@@ -14,6 +14,10 @@ const RECORD = 'parameters';
 /** The values with which the instance started, in the same format. */
 const INITIAL = 'parameters.initial';
 
+export function parameterFile(run_dir: string): string {
+  return `${run_dir}/${RECORD}`;
+}
+
 function read(path: string): string | undefined {
   try {
     return readFileSync(path, 'utf8');
@@ -54,9 +58,9 @@ export function recordParameters(run_dir: string, env: Environment): void {
 /** Records the parameters if they have changed. */
 export function writeParameters(run_dir: string, env: Environment): void {
   const current = format(env);
-  if (current === read(`${run_dir}/${RECORD}`)) return;
+  if (current === read(parameterFile(run_dir))) return;
   try {
-    write(`${run_dir}/${RECORD}`, current);
+    write(parameterFile(run_dir), current);
   } catch {
     // A full /run must not fail the action. The next monitor tries again.
   }
@@ -74,7 +78,7 @@ export function initialParameters(run_dir: string): Environment | undefined {
 
 /** The recorded parameters, as environment variables. Empty if there is no record. */
 export function recordedParameters(run_dir: string): Environment {
-  return parse(read(`${run_dir}/${RECORD}`) ?? '');
+  return parse(read(parameterFile(run_dir)) ?? '');
 }
 
 /** Replaces the named parameters of a call from Pacemaker with their recorded values. */

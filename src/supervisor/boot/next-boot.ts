@@ -2,18 +2,18 @@
 //
 // The findings are hazards. They change no score and no monitor result, because the running guest does not depend on them.
 import { basename } from 'node:path';
-import { execa } from 'execa';
-import { messageOf, quote } from '../../common/error.js';
+import { messageOf } from '../../common/error.js';
+import { fileVersion, KeptResult } from '../../common/kept-result.js';
 import { limits } from '../../common/limits.js';
 import type { Problem } from '../../common/reason-code.js';
-import { selfCommand } from '../../common/self-command.js';
 import { decideColdEligibility } from '../../fencing/promotion/cold-start.js';
 import type { NodeEvidence } from '../../fencing/promotion/evidence.js';
 import type { NodeState } from '../../state/attribute.js';
-import { BITMAP_SUFFIX, readCopies } from '../../state/disk-copies.js';
+import { BITMAP_SUFFIX, readCopies, type DiskCopy } from '../../state/disk-copies.js';
 import { DurableStore } from '../../state/durable-state.js';
 import { readSpec } from '../../state/launch.js';
 import type { SupervisorParts } from '../cluster/parts.js';
+import { StartCheck } from './start-check.js';
 import type { VotingWatch } from './voting-watch.js';
 
 /** Applies the rules of a cold boot to the states that the nodes would report after a restart. Pure. */
@@ -38,10 +38,13 @@ export function peerHazard(
 export class NextBoot {
   readonly #parts: SupervisorParts;
   readonly #voting: VotingWatch;
+  readonly #start: StartCheck;
+  readonly #copies = new KeptResult<DiskCopy[]>((copies) => copies.every(({ state }) => state !== 'damaged'));
 
   constructor(parts: SupervisorParts, voting: VotingWatch) {
     this.#parts = parts;
     this.#voting = voting;
+    this.#start = new StartCheck(parts.paths);
   }
 
   /** Each finding is published by itself, because any of the checks can wait for storage that hangs. */
@@ -62,29 +65,20 @@ export class NextBoot {
     ]);
   }
 
-  /** A child process runs the checks, because a process that is blocked on a hung disk cannot exit. */
   async #checkStart(): Promise<Problem | undefined> {
     const { launch, store } = this.#parts;
     const problem = (why: string): Problem => ({
       reason: `${launch.resource} could not start on ${launch.node} again: ${why}`,
       cause: { code: 'need-missing' },
     });
-    const [program, ...args] = selfCommand();
     const hung = setTimeout(() => {
       const start = problem('its files do not answer: check their storage');
       store.update({ next_boot: { ...store.model.next_boot, start } });
     }, limits.next_boot_answer_ms).unref();
-    const { failed, stdout, stderr, shortMessage } = await execa(
-      program,
-      [...args, 'check-start', launch.resource],
-      {
-        reject: false,
-        stdin: 'ignore',
-      },
-    );
-    clearTimeout(hung);
-    if (failed) return problem(`kemari fails: reinstall it (${quote(stderr || (shortMessage ?? ''))})`);
-    return stdout === '' ? undefined : problem(stdout);
+    const obstacle = await this.#start.obstacle().finally(() => {
+      clearTimeout(hung);
+    });
+    return obstacle === undefined ? undefined : problem(obstacle);
   }
 
   /** Writes a lost state.json again. The engine keeps a dirty bitmap open, so it cannot replace a lost one. */
@@ -95,10 +89,12 @@ export class NextBoot {
       log.warn('state.json is missing or damaged; writing it again');
       await stateStore.probe();
     }
-    const copies = await readCopies(paths, engine_executable);
+    const bitmaps = (await readSpec(paths)).machine.disks.flatMap(({ marks }) => marks ?? []);
+    const versions = JSON.stringify(await Promise.all(bitmaps.map(fileVersion)));
+    const copies = await this.#copies.get(versions, () => readCopies(paths, engine_executable));
     const intact = copies.filter(({ state }) => state !== 'damaged').map(({ name }) => name);
-    for (const { marks } of (await readSpec(paths)).machine.disks) {
-      if (marks === null || intact.includes(basename(marks, BITMAP_SUFFIX))) continue;
+    for (const marks of bitmaps) {
+      if (intact.includes(basename(marks, BITMAP_SUFFIX))) continue;
       return {
         reason: `the dirty bitmap ${marks} on ${launch.node} is missing or damaged, so the next start would not recognize the disk`,
         cause: { code: 'bitmap-lost' },

@@ -1,20 +1,12 @@
-import { stat } from 'node:fs/promises';
 import { messageOf } from '../../common/error.js';
+import { fileVersion } from '../../common/kept-result.js';
 import type { EngineSpec } from '../../config/engine-spec.js';
 import { checkSyncKey } from '../../config/sync-key.js';
 import { PLAIN, type Credential } from './decide-reconnect.js';
 
-/** Changes with the contents, the mode and the owner of a file. Empty if the file cannot be found. */
-function versionOf(path: string): Promise<string> {
-  return stat(path).then(
-    ({ ino, size, ctimeMs }) => `${ino} ${size} ${ctimeMs}`,
-    () => '',
-  );
-}
-
 /** Notices a change of the key file, which the engine reads again for each connection. */
 export class CredentialWatch {
-  #file: { readonly path: string; readonly version: string } | undefined;
+  #file: { readonly path: string; readonly version: string | undefined } | undefined;
   #isChecking = false;
 
   /** Never throws. */
@@ -23,7 +15,7 @@ export class CredentialWatch {
       this.#file = undefined;
       return { value: PLAIN };
     }
-    this.#file = { path: transport.key, version: await versionOf(transport.key) };
+    this.#file = { path: transport.key, version: await fileVersion(transport.key) };
     return await checkSyncKey(transport.key).then(
       (value) => ({ value }),
       (error: unknown) => ({ error: messageOf(error) }),
@@ -35,7 +27,7 @@ export class CredentialWatch {
     const file = this.#file;
     if (!file || this.#isChecking) return false;
     this.#isChecking = true;
-    const version = await versionOf(file.path);
+    const version = await fileVersion(file.path);
     this.#isChecking = false;
     return version !== file.version;
   }
