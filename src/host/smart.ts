@@ -1,8 +1,8 @@
-import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import * as v from 'valibot';
 import { bounded } from '../common/bounded.js';
 import { monotonic } from '../common/clock.js';
 import { limits } from '../common/limits.js';
+import { readShared, writeShared } from './shared-result.js';
 
 const devices = v.object({ devices: v.array(v.object({ name: v.string(), type: v.string() })) });
 const health = v.object({ smart_status: v.object({ passed: v.boolean() }) });
@@ -51,31 +51,17 @@ export async function failingDisks(deadline: number): Promise<readonly string[] 
   return failing.length === 0 && outcomes.includes('late') ? undefined : failing.sort();
 }
 
-const sharedResult = v.pipe(
-  v.string(),
-  v.parseJson(),
-  v.object({ began_ms: v.number(), failing: v.optional(v.array(v.string())) }),
-);
-
 /** Like {@link failingDisks}, but the monitors of all VMs share each result through `file`. */
 export async function sharedFailingDisks(
   file: string,
   deadline: number,
 ): Promise<readonly string[] | undefined> {
-  const parsed = v.safeParse(sharedResult, await readFile(file, 'utf8').catch(() => ''));
-  const last = parsed.success ? parsed.output : undefined;
+  const last = await readShared(file, v.nullable(v.array(v.string())));
   const began_ms = monotonic();
-  if (last && Math.abs(began_ms - last.began_ms) < limits.smart_valid_ms) return last.failing;
-  const publish = async (failing: readonly string[] | undefined) => {
-    const temporary = `${file}.${process.pid}`;
-    // Without the file, each monitor runs its own check.
-    await writeFile(temporary, JSON.stringify({ began_ms, failing }))
-      .then(() => rename(temporary, file))
-      .catch(() => rm(temporary, { force: true }).catch(() => undefined));
-  };
+  if (last && began_ms - last.began_ms < limits.smart_valid_ms) return last.value ?? undefined;
   // The other monitors use the previous result while this check runs.
-  await publish(last?.failing);
+  await writeShared(file, { began_ms, value: last?.value ?? null });
   const failing = await failingDisks(deadline);
-  await publish(failing);
+  await writeShared(file, { began_ms, value: failing ?? null });
   return failing;
 }

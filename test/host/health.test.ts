@@ -143,7 +143,7 @@ echo '{"smart_status":{"passed":'$passed'}}'
   let running = 0;
   for (const sign of calls)
     expect((running += sign === '+' ? 1 : -1)).toBeLessThanOrEqual(limits.smart_concurrency);
-  const old = { began_ms: monotonic() - limits.smart_valid_ms, failing: [] };
+  const old = { began_ms: monotonic() - limits.smart_valid_ms, value: [] };
   await writeFile(`${tool}.json`, JSON.stringify(old));
   expect(await sharedFailingDisks(`${tool}.json`, soon())).toEqual(['/dev/sd11']);
 });

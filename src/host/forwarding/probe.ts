@@ -16,7 +16,7 @@ export interface FirewallBlock {
   readonly remedy: string;
 }
 
-type Nic = { readonly [Key in 'bridge' | 'port']?: NetworkInterface[Key] | undefined };
+export type Nic = { readonly [Key in 'bridge' | 'port']?: NetworkInterface[Key] | undefined };
 type Version = 'ip' | 'ip6';
 type Run = (program: string, ...args: string[]) => Promise<string>;
 

@@ -1,9 +1,12 @@
+import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from '../../common/clock.js';
 import { limits } from '../../common/limits.js';
 import type { ResourcePaths } from '../../common/paths.js';
 import type { PortStatus } from '../../engine/messages.js';
-import { findFirewallBlocks, type FirewallBlock } from '../../host/forwarding/probe.js';
+import { findFirewallBlocks, type FirewallBlock, type Nic } from '../../host/forwarding/probe.js';
+import { sharedFirewallBlocks } from '../../host/forwarding/shared-probe.js';
+import type { SharedResult } from '../../host/shared-result.js';
 import { readSpec } from '../../state/launch.js';
 
 interface Finding {
@@ -44,21 +47,24 @@ export class FirewallWatch {
   async #check(): Promise<void> {
     this.#due = Infinity;
     const spec = await readSpec(this.#paths).catch(() => undefined);
-    if (spec)
-      this.#findings = (await this.#probe(spec.machine.interfaces)).map((found, at) => {
+    const { began_ms = monotonic(), value } = (spec && (await this.#probe(spec.machine.interfaces))) ?? {};
+    if (value)
+      this.#findings = value.map((found, at) => {
         const block = found?.is_certain ? found : undefined;
         const last = this.#findings[at] ?? { block: undefined, changed_at: -Infinity, changes: 0 };
         const isChanged = (block === undefined) !== (last.block === undefined);
         return isChanged ? { block, changed_at: monotonic(), changes: last.changes + 1 } : { ...last, block };
       });
-    this.#due = monotonic() + limits.firewall_check_ms;
+    // A shared result must not lengthen the time between two checks of the rules.
+    this.#due = Math.max(began_ms + limits.firewall_check_ms, monotonic() + limits.tick_ms);
   }
 
   /** A new block must show twice, because a reload of the firewall can drop frames for a moment. */
-  async #probe(interfaces: Parameters<typeof findFirewallBlocks>[0]): ReturnType<typeof findFirewallBlocks> {
-    const found = await findFirewallBlocks(interfaces, ['ip']);
-    if (!found.some((block, at) => block?.is_certain === true && !this.#findings[at]?.block)) return found;
+  async #probe(interfaces: readonly Nic[]): Promise<SharedResult<(FirewallBlock | undefined)[]>> {
+    const found = await sharedFirewallBlocks(dirname(this.#paths.run_dir), interfaces);
+    if (!found.value.some((block, at) => block?.is_certain === true && !this.#findings[at]?.block))
+      return found;
     await sleep(limits.cluster_tool_ms);
-    return findFirewallBlocks(interfaces, ['ip']);
+    return { began_ms: monotonic(), value: await findFirewallBlocks(interfaces, ['ip']) };
   }
 }
