@@ -13,6 +13,9 @@ import {
 import { cibNodes, corosyncMap } from '../pacemaker/tools.js';
 import { lookUpNodes, resolveHosts } from './resolve-hosts.js';
 
+/** Returns the nodes section of the CIB. */
+export type NodeReader = () => Promise<Element>;
+
 /**
  * Returns the nodes' IP addresses for replication. The first source that is set wins: sync_address, migration_network_suffix,
  * the node attributes, a Corosync link.
@@ -20,13 +23,17 @@ import { lookUpNodes, resolveHosts } from './resolve-hosts.js';
  * @param linkInUse the Corosync link of a running instance; it overrides links and node attributes that were added since its start
  * @throws AgentError bad-config: an address is missing or invalid; unavailable: the cluster or the resolver does not answer
  */
-export async function addressesOf(values: ParameterValues, linkInUse?: number): Promise<KnownAddresses> {
+export async function addressesOf(
+  values: ParameterValues,
+  linkInUse?: number,
+  readNodes: NodeReader = cibNodes,
+): Promise<KnownAddresses> {
   if (usesSuffix(values))
     return {
-      addresses: await lookUpNodes(await nodesOf(values), values.migration_network_suffix),
+      addresses: await lookUpNodes(namesOfNodes(await readNodes()), values.migration_network_suffix),
       from: "the cluster's node list",
     };
-  const hosts = await hostsOf(values, linkInUse);
+  const hosts = await hostsOf(values, linkInUse, readNodes);
   return { ...hosts, addresses: await resolveHosts(hosts.addresses) };
 }
 
@@ -39,9 +46,13 @@ function usesSuffix({ sync_address, migration_network_suffix }: ParameterValues)
   return !sync_address && migration_network_suffix !== '';
 }
 
-async function hostsOf({ sync_address }: ParameterValues, linkInUse?: number): Promise<KnownAddresses> {
+async function hostsOf(
+  { sync_address }: ParameterValues,
+  linkInUse?: number,
+  readNodes: NodeReader = cibNodes,
+): Promise<KnownAddresses> {
   if (sync_address) return { addresses: sync_address, from: 'parameter sync_address' };
-  const nodes = await cibNodes();
+  const nodes = await readNodes();
   const attributes = attributesOfNodes(nodes, SYNC_ADDRESS_ATTRIBUTE);
   if (attributes.size > 0 && linkInUse === undefined) return fromAttributes(attributes);
   return await fromCorosync(nodes, linkInUse);

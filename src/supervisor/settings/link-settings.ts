@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { AgentError } from '../../common/error.js';
 import { transportOf } from '../../config/engine-spec.js';
-import { addressesOf } from '../../config/sync-addresses.js';
+import { addressesOf, type NodeReader } from '../../config/sync-addresses.js';
 import { syncEndpoints, type SyncEndpoints } from '../../config/sync-endpoints.js';
 import { checkSyncKey } from '../../config/sync-key.js';
 import type { EngineStatus } from '../../engine/messages.js';
@@ -24,6 +24,7 @@ export interface LinkContext extends LiveEngineParts {
   readonly status: EngineStatus | undefined;
   readonly instances: Instances;
   readonly own: BootSettings;
+  readonly readNodes: NodeReader;
   /** The engine must dial no peer, because protection is turned off. */
   readonly withholds_peers: boolean;
   /** The settings before this change. */
@@ -57,7 +58,7 @@ export async function applyAddresses(
   const reserved =
     isChanged && values.sync_port === undefined ? await reservedPort(launch.resource) : undefined;
   const port = values.sync_port ?? reserved ?? record.port ?? before?.default_port ?? record.ends.listen.port;
-  const known = await addressesOf(values);
+  const known = await addressesOf(values, undefined, context.readNodes);
   const ends = syncEndpoints(known, port, launch.node);
   await applyEndpoints(context, ends);
   const after = { ...ends.listen, corosync_link: known.corosync_link ?? null, default_port: port };

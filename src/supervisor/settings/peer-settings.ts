@@ -34,6 +34,11 @@ export interface Instance {
 /** The running instances, by node. Empty if the cluster does not answer. */
 export type Instances = ReadonlyMap<string, Instance>;
 
+export function parseSettings(text: string | undefined): PublishedSettings | undefined {
+  const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), publishedSettings), text);
+  return parsed.success ? parsed.output : undefined;
+}
+
 export async function queryInstances(cluster: ClusterReader, max_age_ms = 0): Promise<Instances> {
   const [states, published] = await Promise.all([
     cluster.attribute('node_state', max_age_ms),
@@ -42,9 +47,7 @@ export async function queryInstances(cluster: ClusterReader, max_age_ms = 0): Pr
   const instances = new Map<string, Instance>();
   for (const [node, text] of states) {
     const role = parseNodeState(text)?.role ?? 'stopped';
-    const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), publishedSettings), published.get(node));
-    if (role !== 'stopped')
-      instances.set(node, { role, settings: parsed.success ? parsed.output : undefined });
+    if (role !== 'stopped') instances.set(node, { role, settings: parseSettings(published.get(node)) });
   }
   return instances;
 }

@@ -2,13 +2,15 @@
 //
 // The finding is a hazard. It changes no score and no monitor result, because the replica can still take over.
 import { isDeepStrictEqual } from 'node:util';
+import { limits } from '../../common/limits.js';
+import type { Problem } from '../../common/reason-code.js';
 import { SerialQueue } from '../../common/serial-queue.js';
 import type { SyncEndpoints } from '../../config/sync-endpoints.js';
 import { whyCannotConnect } from '../../host/tcp-port.js';
 import type { SupervisorParts } from '../cluster/parts.js';
 import { pairedEngine } from '../model/model.js';
 import { reconnectHazard, type Credential } from './decide-reconnect.js';
-import { queryInstances, type PublishedSettings } from './peer-settings.js';
+import { parseSettings, type PublishedSettings } from './peer-settings.js';
 
 /** What this node would use for its next connection. */
 export interface OwnLink {
@@ -56,23 +58,34 @@ export class ReconnectCheck {
       store.update({ next_boot: { ...store.model.next_boot, reconnect: undefined } });
       return;
     }
-    const published = (await queryInstances(cluster)).get(peer)?.settings;
-    // A query that has failed says nothing.
-    if (!published) return;
-    const evidence = {
-      me: launch.node,
-      peer,
-      secondary: engine.role === 'primary' ? peer : launch.node,
-      credential: own.credential,
-      peer_credential: published.credential,
-      has_peer_address: own.ends.peers.some(({ node }) => node === peer),
+    const judge = async (published: PublishedSettings): Promise<Problem | undefined> => {
+      const evidence = {
+        me: launch.node,
+        peer,
+        secondary: engine.role === 'primary' ? peer : launch.node,
+        credential: own.credential,
+        peer_credential: published.credential,
+        has_peer_address: own.ends.peers.some(({ node }) => node === peer),
+      };
+      return (
+        reconnectHazard(evidence) ??
+        reconnectHazard({
+          ...evidence,
+          port_error: await portError(own.ends.listen.address, published.listen),
+        })
+      );
     };
-    const found =
-      reconnectHazard(evidence) ??
-      reconnectHazard({
-        ...evidence,
-        port_error: await portError(own.ends.listen.address, published.listen),
-      });
+    const query = async (max_age_ms: number): Promise<PublishedSettings | undefined> =>
+      parseSettings((await cluster.attribute('settings', max_age_ms)).get(peer));
+    // A node reports its own change at once. The answer of the last settings pass is therefore enough to find nothing.
+    const earlier = await query(limits.next_boot_check_ms);
+    let found = earlier && (await judge(earlier));
+    if (!earlier || found) {
+      const published = await query(0);
+      // A query that has failed says nothing.
+      if (!published) return;
+      if (!isDeepStrictEqual(published, earlier)) found = await judge(published);
+    }
     const reconnect = found && { ...found, connections: engine.peer.connections };
     store.update({ next_boot: { ...store.model.next_boot, reconnect } });
   }

@@ -1,9 +1,13 @@
 import { isDeepStrictEqual } from 'node:util';
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
+import { fileVersion, KeptResult } from '../../common/kept-result.js';
 import { limits } from '../../common/limits.js';
 import { SerialQueue } from '../../common/serial-queue.js';
+import type { Element } from '../../common/xml.js';
 import { bootProblem } from '../../config/boot-problem.js';
+import type { NodeReader } from '../../config/sync-addresses.js';
+import { CIB_FILE } from '../../pacemaker/configuration-time.js';
 import { initialParameters, recordedParameters } from '../../pacemaker/workarounds/parameter-record.js';
 import {
   coldBootNames,
@@ -13,8 +17,10 @@ import {
   valuesOf,
   type ParameterTexts,
 } from '../../pacemaker/parameter-texts.js';
+import { cibNodes } from '../../pacemaker/tools.js';
 import { readSettingsRecord, writeSettingsRecord, type SettingsRecord } from '../../state/settings-record.js';
 import type { ResourceState } from '../instance/resource-state.js';
+import { pairedEngine } from '../model/model.js';
 import { withholdsPeers } from '../model/protection-switch.js';
 import { applySettings } from './apply-settings.js';
 import { CredentialWatch } from './credential-watch.js';
@@ -38,6 +44,7 @@ export class SettingsReconciler {
   readonly #credential = new CredentialWatch();
   readonly #reconnect: ReconnectCheck;
   readonly #witness: WitnessCoordinator;
+  readonly #nodes = new KeptResult<Element>();
   readonly #queue = new SerialQueue();
   /** The state directory may hang, so its writes do not block a pass. */
   readonly #durableWrites = new SerialQueue();
@@ -139,7 +146,16 @@ export class SettingsReconciler {
     // This node is missing if the query failed. Other nodes would then be dialed at addresses that they have rejected.
     const known = instances.has(launch.node) ? instances : (this.#instances ?? instances);
     this.#instances = known;
-    const context = { ...this.#parts, engine: this.#engine, status, instances: known, own, record };
+    const readNodes = this.#nodeReader(max_age_ms > 0);
+    const context = {
+      ...this.#parts,
+      engine: this.#engine,
+      status,
+      instances: known,
+      own,
+      record,
+      readNodes,
+    };
     // The peers depend on this parameter, so it applies first.
     const usable = syntaxError('protect', configured) === undefined ? configured : record.values;
     store.update({ protect: valuesOf(launch.resource, pickTexts(usable, ['protect'])).protect });
@@ -165,8 +181,14 @@ export class SettingsReconciler {
     store.update({ max_delay_ms: values.max_delay / 1000, failover_while_busy: values.failover_while_busy });
     void this.#witnessUpdates.run(async () => {
       await this.#state.journal.configure(values.failover_journal_mib);
-      await this.#witness.configure(values);
+      await this.#witness.configure(values, readNodes);
     });
+  }
+
+  /** Pacemaker writes its file after the change. A reload, and a guest that needs a replica, therefore get a new answer. */
+  #nodeReader(isPeriodic: boolean): NodeReader {
+    if (!isPeriodic || !pairedEngine(this.#parts.store.model)) return cibNodes;
+    return async () => this.#nodes.get(await fileVersion(CIB_FILE), cibNodes);
   }
 
   async #firstRecord(): Promise<SettingsRecord> {

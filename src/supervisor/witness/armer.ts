@@ -1,6 +1,7 @@
 import * as v from 'valibot';
 import { monotonic } from '../../common/clock.js';
 import { limits } from '../../common/limits.js';
+import type { NodeReader } from '../../config/sync-addresses.js';
 import {
   decideArming,
   holdsCopy,
@@ -69,10 +70,10 @@ export class Armer {
   }
 
   /** Applies the parameters. Keeps the previous settings while the cluster does not answer. Never throws. */
-  async configure(values: ParameterValues): Promise<void> {
+  async configure(values: ParameterValues, readNodes?: NodeReader): Promise<void> {
     const before = this.#settings;
     this.#settings =
-      values.witness.length === 0 ? null : await readWitnessSettings(values).catch(() => before);
+      values.witness.length === 0 ? null : await readWitnessSettings(values, readNodes).catch(() => before);
     if (this.#settings && !before) this.#changedAt = monotonic();
     const isArmedPrimary = this.#tickets.own?.stage === 'armed' && this.#tickets.own.side === 'primary';
     this.#lacksMajority = isArmedPrimary && !(await this.reachesMajority());
@@ -103,7 +104,7 @@ export class Armer {
     };
   }
 
-  /** Reports the status, and whether steps are left. Call it on each tick and each heartbeat. Never throws. */
+  /** Reports the status, and whether steps are left. Call it on each tick, and when a heartbeat has news. Never throws. */
   poke(): void {
     const { store } = this.#parts;
     if (!this.#settings && !this.#tickets.own) {

@@ -1,6 +1,7 @@
 import { monotonic } from '../../common/clock.js';
 import { AgentError } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
+import type { NodeReader } from '../../config/sync-addresses.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { isBound, partnerOf } from '../../fencing/arming.js';
 import type { Evidence } from '../../fencing/evidence.js';
@@ -37,8 +38,8 @@ export class WitnessCoordinator {
   }
 
   /** Applies the parameters. Never throws. */
-  async configure(values: ParameterValues): Promise<void> {
-    await this.armer.configure(values);
+  async configure(values: ParameterValues, readNodes?: NodeReader): Promise<void> {
+    await this.armer.configure(values, readNodes);
     this.poke();
     await this.#tieBreak.verify();
   }

@@ -1,5 +1,6 @@
 // Turns the parameter `witness` into addresses and a key, and finds the witnesses that answer.
 import { messageOf } from '../../common/error.js';
+import type { NodeReader } from '../../config/sync-addresses.js';
 import { nodeNamesById } from '../../pacemaker/cib.js';
 import { parseCmap } from '../../pacemaker/corosync-links.js';
 import type { ParameterValues } from '../../pacemaker/parameters.js';
@@ -25,10 +26,11 @@ export type WitnessSettings = UsableSettings | { readonly problem: string };
 /** @throws AgentError if the cluster does not answer */
 export async function readWitnessSettings(
   values: Pick<ParameterValues, 'witness' | 'key'>,
+  readNodes: NodeReader = cibNodes,
 ): Promise<WitnessSettings> {
   const key = await readWitnessKey(witnessKeyPath(values.key)).catch(messageOf);
   if (typeof key === 'string') return { problem: key };
-  const [cmap, nodes] = await Promise.all([corosyncMap().then(parseCmap), cibNodes()]);
+  const [cmap, nodes] = await Promise.all([corosyncMap().then(parseCmap), readNodes()]);
   const voters = votersOf(cmap, nodeNamesById(nodes));
   const count = voters.filter(({ is_node }) => is_node).length;
   const obstacle = topologyObstacle(cmap, count);
