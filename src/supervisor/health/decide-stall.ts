@@ -8,6 +8,11 @@ import type { Thread } from '../../common/process-identity.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { disksHang } from './hanging-disks.js';
 
+/** The pause between two answers of an armed primary. It exceeds half a tick, so that one check follows each tick. */
+export const STALL_POLL_MS = 525;
+/** A request that waits this long is late. A data thread that stands still as long is checked more often. */
+export const SUSPICION_MS = 325;
+
 /** `engine`: the engine does not answer. `data-thread`: it answers, but its data thread is stalled, usually waiting for QEMU. */
 export type Stall = 'engine' | 'data-thread';
 
@@ -26,8 +31,14 @@ export function stallOf(engine: Status, unanswered_ms: number | undefined): Stal
   if (engine.disks_busy === undefined || engine.accel === 'xen') return undefined;
   const isStalled = engine.data_thread_idle_ms >= limits.stall_ms;
   if (disksHang(engine) || engine.disks_refuse || (isStalled && engine.disks_busy)) return undefined;
-  if (unanswered_ms !== undefined) return unanswered_ms >= limits.stall_ms ? 'engine' : undefined;
+  if (unanswered_ms !== undefined) return unanswered_ms >= SUSPICION_MS ? 'engine' : undefined;
   return isStalled ? 'data-thread' : undefined;
+}
+
+/** Whether the data thread could reach the limit of a stall long before the next regular check. */
+export function isNearStall(engine: Status | undefined): boolean {
+  const idle_ms = engine?.data_thread_idle_ms ?? 0;
+  return idle_ms >= SUSPICION_MS && idle_ms < limits.stall_ms;
 }
 
 /** The states of proc(5) for a runnable thread, and for an uninterruptible wait. */

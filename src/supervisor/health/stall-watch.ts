@@ -5,7 +5,7 @@ import { threadsOf, type Thread } from '../../common/process-identity.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { childrenOf } from '../../state/process-record.js';
 import type { EngineSession } from '../process/engine-session.js';
-import { isAnyAtWork, stallOf, type Stall } from './decide-stall.js';
+import { isAnyAtWork, isNearStall, stallOf, type Stall } from './decide-stall.js';
 
 type Session = Pick<EngineSession, 'engine' | 'status'>;
 
@@ -45,7 +45,7 @@ export class StallWatch {
     this.#quietChecks = isQuiet ? this.#quietChecks + 1 : 0;
     return {
       engine,
-      is_suspect: stall !== undefined || unanswered_ms !== undefined,
+      is_suspect: stall !== undefined || unanswered_ms !== undefined || isNearStall(engine),
       hang: this.#quietChecks >= QUIET_CHECKS ? stall : undefined,
     };
   }

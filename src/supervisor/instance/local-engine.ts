@@ -1,3 +1,4 @@
+import { monotonic } from '../../common/clock.js';
 import { NO_GENERATIONS } from '../../common/era.js';
 import { AgentError, messageOf, toAgentError } from '../../common/error.js';
 import { isAlive, type ProcessIdentity } from '../../common/process-identity.js';
@@ -25,6 +26,7 @@ export class LocalEngine {
   readonly #health: GuestHealth;
   #session: EngineSession | undefined;
   #seen: EngineStatus | undefined;
+  #seenAt: number | undefined;
   #wasPromoted = false;
   #isDemoted = false;
   #mayWriteLate = false;
@@ -44,6 +46,10 @@ export class LocalEngine {
   /** The last observed status. */
   get seen(): EngineStatus | undefined {
     return this.#seen;
+  }
+
+  get seenAt(): number | undefined {
+    return this.#seenAt;
   }
 
   /** The instance is promoted, or was promoted when the engine died. */
@@ -114,6 +120,7 @@ export class LocalEngine {
   async observe(session: EngineSession): Promise<EngineStatus> {
     const engine = await session.status();
     this.#seen = engine;
+    this.#seenAt = monotonic();
     this.#health.see(engine);
     this.#earlyResume.see(engine);
     this.#mayWriteLate = this.#parts.launch.shared_disks.length > 0 && disksHang(engine);

@@ -252,6 +252,7 @@ export class ResourceState {
       ...{ network: engine ? this.network.stance(engine) : 'none', links: this.network.attribute },
       frozen_since: frozenSince(before, engine?.state, wallClock()),
       may_run: phase === 'lost' && this.earlyResume.isPending && !this.cleanup.areGone,
+      seen_at: this.local.seenAt,
       resumed_at: this.earlyResume.since,
       is_guest_dead: this.cleanup.areGone && !this.local.mayWriteLate && durable.role === 'primary',
       is_cib_held: phase === 'running' && store.isCibHeld,

@@ -16,6 +16,8 @@ export type Operation = 'promote' | 'demote' | 'end-demote' | 'stop';
 /** The instance after state.json was updated. A later engine status must not reach the attributes before that file. */
 export interface Observation extends ScoreEvidence, Pick<StatusEvidence, 'readiness' | 'frozen_since'> {
   readonly engine: EngineStatus | undefined;
+  /** When the engine gave that answer. */
+  readonly seen_at?: number | undefined;
   readonly has_copies: boolean;
   /** The value of the network attribute. Undefined while the engine reports no ports. */
   readonly links: string | undefined;

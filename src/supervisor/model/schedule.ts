@@ -1,5 +1,6 @@
 // When the supervisor queries the cluster outside an operation. Pure.
 import { limits } from '../../common/limits.js';
+import { STALL_POLL_MS, SUSPICION_MS } from '../health/decide-stall.js';
 import { isActive, isCibHeld, isReplicaCutOff, type Model } from './model.js';
 
 /** The last run of a job. Both times are -Infinity before the first. */
@@ -14,6 +15,17 @@ type Rule = (model: Model, last: Run, now: number) => number;
 /** A time that is not set never comes. */
 function after(since: number | undefined, last: Run, interval_ms: number): number {
   return Math.max(since ?? Infinity, last.ended_at) + interval_ms;
+}
+
+/** Jobs with this rule share one wakeup. */
+const everyTick: Rule = ({ started_at }, last) => {
+  const ticks = Math.floor(Math.max(last.ended_at - started_at, 0) / limits.tick_ms);
+  return started_at + (ticks + 1) * limits.tick_ms;
+};
+
+/** The interval doubles with each run after `since`. */
+function backOffMs(since: number, last: Run, first_ms: number): number {
+  return Math.min(first_ms + Math.max(last.began_at - since, 0), limits.cib_settings_max_ms);
 }
 
 /** A guest waits, so the first polls are fast. */
@@ -40,7 +52,7 @@ function mayAwaitPacemaker({ observation, unfenced }: Model): boolean {
 
 export const SCHEDULE = {
   /** Refreshes the observation. An empty instance then reads its peers' states. */
-  tick: ({ started_at }, last) => after(started_at, last, limits.tick_ms),
+  tick: everyTick,
   /** With protect=false, the primary is about to close the link. Its output then waits until this node has noticed that. */
   link({ protect, observation }, last) {
     const { state, peer } = observation?.engine ?? {};
@@ -52,11 +64,14 @@ export const SCHEDULE = {
     if (fencing === 'waiting') return last.ended_at + fencingPollMs(link_down_at ?? now, now);
     return fencing === 'due' ? -Infinity : Infinity;
   },
-  /** A pair with a witness is tuned for a short gap, so its primary is checked more often. */
+  /** A pair with a witness is tuned for a short gap, so its primary is also checked between two ticks. */
   hung_primary(model, last) {
     if (model.is_stall_suspected) return last.ended_at + limits.hang_poll_ms;
-    if (!isActive(model) || model.observation?.engine?.state !== 'protected') return Infinity;
-    return last.ended_at + (model.witness ? limits.fencing_poll_ms : limits.tick_ms);
+    const { engine, seen_at = -Infinity } = model.observation ?? {};
+    if (!isActive(model) || engine?.state !== 'protected') return Infinity;
+    if (!model.witness) return last.ended_at + limits.tick_ms;
+    if (engine.data_thread_idle_ms >= SUSPICION_MS) return last.ended_at + limits.fencing_poll_ms;
+    return Math.max(last.ended_at, seen_at) + STALL_POLL_MS;
   },
   /** A hold shows that the witness has lost the primary's supervisor. The polls of many VMs would delay their promotions. */
   takeover(model, { began_at, ended_at }, now) {
@@ -136,21 +151,16 @@ export const SCHEDULE = {
   pending: whenQuiet(({ observation }, last) =>
     observation?.engine ? last.ended_at + limits.pending_check_ms : Infinity,
   ),
-  cib_file: ({ started_at }, last) => after(started_at, last, limits.tick_ms),
+  cib_file: everyTick,
   /** A change of the configuration can delete the added settings. While there is none, the interval doubles each time. */
-  cib_settings: whenQuiet(({ started_at, cib_change }, last) => {
-    const unchanged_ms = Math.max(last.began_at - (cib_change?.at ?? started_at), 0);
-    return after(
-      started_at,
-      last,
-      Math.min(limits.cib_settings_first_ms + unchanged_ms, limits.cib_settings_max_ms),
-    );
-  }),
+  cib_settings: whenQuiet(({ started_at, cib_change }, last) =>
+    after(started_at, last, backOffMs(cib_change?.at ?? started_at, last, limits.cib_settings_first_ms)),
+  ),
   /** The search repeats, because a node restores its operation history when a new DC is elected. */
   degraded: whenQuiet(({ protected_at = Infinity }, last) =>
     last.began_at < protected_at
       ? protected_at + limits.degraded_settle_ms
-      : last.began_at + limits.degraded_check_ms,
+      : last.began_at + backOffMs(protected_at + limits.degraded_settle_ms, last, limits.degraded_check_ms),
   ),
 } satisfies Record<string, Rule>;
 
