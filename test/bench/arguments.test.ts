@@ -77,7 +77,7 @@ describe('benchmark arguments', () => {
     [['--only', 'ech'], /--only needs one of: scan/],
     [['--only', 'echo', '--cluster'], /--only needs one of: cluster-failover, cluster-defaults/],
     [['--kvm', '--only', 'echo'], /--only needs one of: kvm-replies, kvm-writes/],
-    [['--density', '--only', 'echo'], /--only needs one of: density-idle, density-2, density-4/],
+    [['--density', '--only', 'echo'], /--only needs one of: density-release, density-ten, density-twenty/],
     [['--versus', '--only', 'echo'], /--only needs one of: versus-echo, versus-differing, .*colo/],
     [['--large', '--only', 'echo'], /--only needs one of: large-256mib, .*kvm-strategy/],
     [['--versus', '--sync-mode', 'event'], /--versus cannot be combined with --sync-mode/],

@@ -105,7 +105,11 @@ export function parseArguments(
   const skipped = skip.map((name) => oneOf('--skip', name, measures[subject]));
   const names = only.map((name) => oneOf('--only', name, measures[subject]));
   const short = ['bulk', 'heavy', 'large', 'versus'].includes(subject) ? QUICK_VERSUS : QUICK;
-  const settings = { ...(quick ? short : FULL), ...(rounds !== undefined && { rounds }) };
+  const settings = {
+    ...(quick ? short : FULL),
+    ...(rounds !== undefined && { rounds }),
+    ...(rounds !== undefined && subject === 'density' && { density_rounds: rounds }),
+  };
   return {
     settings,
     quick,

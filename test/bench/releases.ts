@@ -38,10 +38,13 @@ export interface Rates {
   readonly current: number[];
 }
 
-type Side = keyof Rates;
+export type Side = keyof Rates;
 
-const SIDES: readonly Side[] = ['release', 'current'];
-const LABELS: Readonly<Record<Side, string>> = { release: `release ${LAST_RELEASE}`, current: 'this build' };
+export const SIDES: readonly Side[] = ['release', 'current'];
+export const LABELS: Readonly<Record<Side, string>> = {
+  release: `release ${LAST_RELEASE}`,
+  current: 'this build',
+};
 
 /** Returns the folder with the last release's engine. @throws if it has not been built */
 export function releaseDist(): string {

@@ -32,11 +32,11 @@ export interface Settings {
   readonly kvm_epochs: number;
   /** Checkpoints per round of a Xen benchmark. */
   readonly xen_checkpoints: number;
-  /** The number of VMs in the density benchmarks. */
-  readonly density_guests: number;
-  /** The sampling period for idle VMs. It must be a multiple of the supervisor's longest interval, 30 s. */
+  /** The wait before idle VMs are sampled. A supervisor has more work in the minutes after a change of the cluster. */
+  readonly density_settle_ms: number;
+  /** The sampling period for idle VMs. */
   readonly density_idle_ms: number;
-  /** Rounds of the comparison with the last release. Each has two such periods. */
+  /** Rounds of the comparison with the last release, and power failures on each side of that of ten VMs with one. */
   readonly density_rounds: number;
   /** Rounds of each outage case with Corosync's default timers, about 30 s each. */
   readonly outage_default_rounds: number;
@@ -64,8 +64,8 @@ export const FULL: Settings = {
   contention_ms: 600_000,
   kvm_epochs: 100,
   xen_checkpoints: 5,
-  density_guests: 10,
-  density_idle_ms: 120_000,
+  density_settle_ms: 90_000,
+  density_idle_ms: 140_000,
   density_rounds: 3,
   outage_default_rounds: 3,
   outage_rounds: 16,
@@ -90,8 +90,8 @@ export const QUICK: Settings = {
   contention_ms: 30_000,
   kvm_epochs: 30,
   xen_checkpoints: 3,
-  density_guests: 10,
-  density_idle_ms: 30_000,
+  density_settle_ms: 20_000,
+  density_idle_ms: 70_000,
   density_rounds: 1,
   outage_default_rounds: 1,
   outage_rounds: 2,

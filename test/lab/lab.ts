@@ -163,6 +163,11 @@ export class Lab {
     return join(disks, node, 'upper', path);
   }
 
+  /** A local path of the /proc that lists the processes of the hub and of all nodes. */
+  get procfs(): string {
+    return `/proc/${this.#hub.pid}/root/proc`;
+  }
+
   /** Returns all node events, including changes of the node that sends a guest's packets. */
   async events(): Promise<readonly PowerEvent[]> {
     // The first event creates the file.

@@ -103,7 +103,9 @@ async function measureContention(settings: Settings, results: Results): Promise<
 export interface ClusterBenchmark {
   readonly name: string;
   readonly title: string;
-  readonly run: (settings: Settings, results: Results) => Promise<void>;
+  readonly run: (settings: Settings, results: Results, progress: (text: string) => void) => Promise<void>;
+  /** `--quick` runs this benchmark only if `--only` names it. */
+  readonly is_slow?: boolean;
 }
 
 export const CLUSTER: readonly ClusterBenchmark[] = [

@@ -11,8 +11,12 @@ export async function measureCluster(
   reporter: Reporter,
 ): Promise<Run> {
   const runner = new BenchmarkRunner(reporter);
-  for (const measure of benchmarks.filter(({ name }) => isWanted(wanted, name)))
-    await runner.make(measure, (results) => measure.run(wanted.settings, results));
+  const omitsSlow = wanted.quick && wanted.only.length === 0;
+  const selected = benchmarks.filter(
+    ({ name, is_slow }) => isWanted(wanted, name) && !(is_slow && omitsSlow),
+  );
+  for (const measure of selected)
+    await runner.make(measure, (results, progress) => measure.run(wanted.settings, results, progress));
   const { results, failures } = runner;
   return { results, failures };
 }

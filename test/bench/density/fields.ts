@@ -1,7 +1,6 @@
 // The metrics of npm run bench -- --density.
 import type { Field } from '../report/fields.js';
 
-const NODES = [2, 4] as const;
 /** What each growth metric divides: the cost per VM with many VMs by the cost of a single VM. */
 const COSTS = [
   ['cpu', 'idle CPU'],
@@ -13,49 +12,65 @@ const COSTS = [
 /** Linear growth is 1. The rest allows for the noise of a short observation. */
 const GROWTH_MAX = 1.1;
 
-const GROWTH_FIELDS = NODES.flatMap((nodes) =>
-  COSTS.map(([cost, title]) => ({
-    name: `density${nodes}_${cost}_growth` as const,
-    title: `${title} per VM, ${nodes} nodes`,
-    unit: '× one VM',
-    measure: `density-${nodes}`,
-    target: { most: GROWTH_MAX },
-  })),
-);
+const GROWTH_FIELDS = COSTS.map(([cost, title]) => ({
+  name: `density4_${cost}_growth` as const,
+  title: `${title} per VM, 4 nodes`,
+  unit: '× one VM',
+  measure: 'density-4',
+  target: { most: GROWTH_MAX },
+}));
 
 export const DENSITY_FIELD_NAMES = [
-  'idle_added_cpu_percent',
-  'idle_added_cpu_ratio',
-  'idle_added_daemon_cpu_ratio',
+  'idle_cpu_release_ratio',
+  'idle_memory_release_ratio',
+  'failover_cpu_release_ratio',
+  'idle_cpu_percent',
+  'idle_plain_cpu_percent',
+  'idle_added_memory_mib',
+  'outage_ten_to_one_ratio',
+  'outage_twenty_median_s',
+  'outage_twenty_worst_s',
   ...GROWTH_FIELDS.map(({ name }) => name),
   'bystander_freezes',
   'resync_freezes',
   'resync_delay_ratio',
-  'idle_cpu_release_ratio',
-  'idle_memory_release_ratio',
 ] as const;
+
+const RELEASE = { measure: 'density-release' };
+const RELEASE_RATIO = { ...RELEASE, unit: '× the last release' };
+const TWENTY = { measure: 'density-twenty', unit: 's' };
 
 export const DENSITY_FIELDS: readonly Field[] = [
   {
-    name: 'idle_added_cpu_percent',
-    title: 'CPU that protection adds to an idle guest',
-    unit: '%',
-    measure: 'density-idle',
+    name: 'idle_cpu_release_ratio',
+    title: 'CPU time of an idle, armed VM',
+    ...RELEASE_RATIO,
+    target: { most: 0.4 },
   },
   {
-    name: 'idle_added_cpu_ratio',
-    title: 'the same, relative to a fixed epoch limit',
-    unit: '× epoch_age=100ms',
-    measure: 'density-idle',
-    target: { most: 0.5 },
+    name: 'idle_memory_release_ratio',
+    title: 'its private memory above plain QEMU',
+    ...RELEASE_RATIO,
+    target: { most: 0.6 },
   },
   {
-    name: 'idle_added_daemon_cpu_ratio',
-    title: 'the same, without the monitor actions',
-    unit: '× epoch_age=100ms',
-    measure: 'density-idle',
-    target: { most: 0.5 },
+    name: 'failover_cpu_release_ratio',
+    title: 'CPU time of its failover, without QEMU',
+    ...RELEASE_RATIO,
+    target: { most: 0.4 },
   },
+  { name: 'idle_cpu_percent', title: 'CPU time of an idle, armed VM', ...RELEASE, unit: '% of a core' },
+  { name: 'idle_plain_cpu_percent', title: 'the same under VirtualDomain', ...RELEASE, unit: '% of a core' },
+  { name: 'idle_added_memory_mib', title: 'private memory above plain QEMU', ...RELEASE, unit: 'MiB' },
+  {
+    name: 'outage_ten_to_one_ratio',
+    title: 'gap of the slowest of ten VMs',
+    unit: '× one VM',
+    measure: 'density-ten',
+    target: { most: 1.25 },
+  },
+  { name: 'outage_twenty_median_s', title: 'median gap of twenty VMs', ...TWENTY },
+  { name: 'outage_twenty_worst_s', title: 'worst gap of twenty VMs', ...TWENTY },
   ...GROWTH_FIELDS,
   {
     name: 'bystander_freezes',
@@ -77,19 +92,5 @@ export const DENSITY_FIELDS: readonly Field[] = [
     unit: '× without syncs',
     measure: 'density-resync',
     target: { most: 1.5 },
-  },
-  {
-    name: 'idle_cpu_release_ratio',
-    title: 'CPU time of an idle VM',
-    unit: '× the last release',
-    measure: 'density-release',
-    target: { most: 1 },
-  },
-  {
-    name: 'idle_memory_release_ratio',
-    title: 'memory of an idle VM without guest RAM',
-    unit: '× the last release',
-    measure: 'density-release',
-    target: { most: 1 },
   },
 ];

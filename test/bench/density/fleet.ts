@@ -11,12 +11,15 @@ import { ProtectedGuest } from '../../scenarios/protected-guest.js';
 import { installQueryCounter } from './queries.js';
 
 export const GUEST_MIB = 128;
+export const MANY_GUESTS = 10;
 /** Corosync's default. All nodes and guests share a few CPUs, so a shorter timeout causes false failures. */
 const TOKEN_MS = 3000;
 /** The monitor intervals of ocf/examples/create.sh, in seconds. */
 const MONITORS_S = [5, 10] as const;
 /** The settings of docs/sizing.md. By default, a busy node runs one action at a time, and each promotion waits its turn. */
 const PROPERTIES = ['load-threshold=0%', 'node-action-limit=32'];
+/** More emulated guests that boot at once would starve Corosync. */
+const BOOTS_MAX = 5;
 export const FLEET_TIMEOUT_MS = 600_000;
 
 /** The nodes of a protected guest. */
@@ -26,50 +29,57 @@ export interface Placement {
   readonly secondary: string;
 }
 
+/** Its guests have no disk and no witness. `TunedFleet` has both. */
 export class Fleet {
   readonly lab: Lab;
   readonly guests: ProtectedGuest[] = [];
 
-  private constructor(lab: Lab) {
+  constructor(lab: Lab) {
     this.lab = lab;
   }
 
-  /** Starts a cluster without guests. */
-  static async up(nodes: number): Promise<Fleet> {
-    const { lab } = await ProtectedGuest.hosts({ nodes, token_ms: TOKEN_MS });
+  /** Runs `work`, and then stops the cluster. Keeps the logs if it fails. */
+  async use<Result>(work: () => Promise<Result>): Promise<Result> {
     try {
-      await lab.node('n1').run(['pcs', 'property', 'set', ...PROPERTIES]);
+      return await work();
     } catch (error) {
-      await lab.down();
-      throw error;
+      await this.lab.down({ keepLogs: true });
+      throw new Error(`the logs are in ${this.lab.run}`, { cause: error });
+    } finally {
+      await this.lab.down();
     }
-    return new Fleet(lab);
   }
 
   /** Adds guests until there are `count`. Returns when all have booted and are protected. */
   async growTo(count: number, parameters: Parameters = {}): Promise<void> {
     const { lab, guests } = this;
     while (guests.length < count) {
-      const number = guests.length + 1;
-      const guest = new ProtectedGuest(lab, number);
-      await writeDomain(lab, guest.resource, domainXml({ number, memory_mib: GUEST_MIB }));
-      await lab.node('n1').run(tunedCommand(lab, guest.resource, parameters, MONITORS_S));
-      guests.push(guest);
+      const booted = guests.length;
+      while (guests.length < Math.min(count, booted + BOOTS_MAX)) {
+        await this.createResource(guests.length + 1, parameters);
+        guests.push(new ProtectedGuest(lab, guests.length + 1));
+      }
+      await this.protected('n1');
+      for (const { address } of guests.slice(booted)) await Traffic.guestIsUp(lab, address);
     }
-    await this.protected('n1');
-    for (const { address } of guests) await Traffic.guestIsUp(lab, address);
   }
 
-  /** Waits until `observer` sees every guest protected. One query covers all guests, to keep the load low. */
+  protected async createResource(number: number, parameters: Parameters): Promise<void> {
+    const { lab } = this;
+    const { resource } = new ProtectedGuest(lab, number);
+    await writeDomain(lab, resource, domainXml({ number, memory_mib: GUEST_MIB }));
+    await lab.node('n1').run(tunedCommand(lab, resource, parameters, MONITORS_S));
+  }
+
+  /** Waits until `observer` sees all nodes online and every guest protected. One query covers all, to keep the load low. */
   protected(observer: string): Promise<Placement[]> {
-    return waitFor(
-      'all guests to be protected',
-      async () => {
-        const status = await this.lab.status(observer);
-        return this.guests.map((guest) => placementOf(status, guest));
-      },
-      { timeout_ms: FLEET_TIMEOUT_MS, interval_ms: 1000 },
-    );
+    const find = async () => {
+      const status = await this.lab.status(observer);
+      const absent = status.nodes.find(({ online, pending }) => !online || pending);
+      if (absent) throw new Error(`${absent.name} is not online`);
+      return this.guests.map((guest) => placementOf(status, guest));
+    };
+    return waitFor('all guests to be protected', find, { timeout_ms: FLEET_TIMEOUT_MS, interval_ms: 1000 });
   }
 
   /** Waits until all nodes are online and Pacemaker has no more work. */
@@ -92,21 +102,18 @@ export class Fleet {
   }
 }
 
-/** Runs `work` on a new cluster. Keeps the logs if it fails. */
+/** Runs `work` on a new cluster without guests, which counts the calls of cluster tools. */
 export async function withFleet<Result>(
   nodes: number,
   work: (fleet: Fleet) => Promise<Result>,
 ): Promise<Result> {
-  const fleet = await Fleet.up(nodes);
-  try {
-    await installQueryCounter(fleet.lab);
-    return await work(fleet);
-  } catch (error) {
-    await fleet.lab.down({ keepLogs: true });
-    throw new Error(`the logs are in ${fleet.lab.run}`, { cause: error });
-  } finally {
-    await fleet.lab.down();
-  }
+  const { lab } = await ProtectedGuest.hosts({ nodes, token_ms: TOKEN_MS });
+  const fleet = new Fleet(lab);
+  return fleet.use(async () => {
+    await lab.node('n1').run(['pcs', 'property', 'set', ...PROPERTIES]);
+    await installQueryCounter(lab);
+    return work(fleet);
+  });
 }
 
 /** @throws if the guest is not protected */

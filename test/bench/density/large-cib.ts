@@ -7,8 +7,8 @@ import type { Lab } from '../../lab/lab.js';
 import { waitFor } from '../../lab/wait-for.js';
 import type { Results } from '../report/results.js';
 import { FLEET_TIMEOUT_MS, type Fleet } from './fleet.js';
+import { listProcesses } from './processes.js';
 import { countQueries } from './queries.js';
-import { cpuSecondsOf } from './usage.js';
 
 export interface CibSize {
   readonly vms: number;
@@ -54,10 +54,17 @@ export async function padCib(fleet: Fleet, { vms, nodes }: CibSize): Promise<voi
   await fleet.protected('n1');
 }
 
+/** The CPU time of the processes with one name, and of the children that they have reaped. */
+function cpuSecondsOf(lab: Lab, name: string): number {
+  const processes = listProcesses(lab).filter((one) => one.name === name);
+  if (processes.length === 0) throw new Error(`no node runs ${name}`);
+  return processes.reduce((sum, { own_s, reaped_s }) => sum + own_s + reaped_s, 0);
+}
+
 /** The CPU time and the reads of the configuration so far, per node. */
 async function sample(lab: Lab) {
   const perNode = (total: number): number => total / lab.nodes.length;
-  const cpu_s = await Promise.all(Object.values(PROCESSES).map((name) => cpuSecondsOf(lab, name)));
+  const cpu_s = Object.values(PROCESSES).map((name) => cpuSecondsOf(lab, name));
   return {
     cpu_s: cpu_s.map(perNode),
     reads: perNode(await countQueries(lab, READ)),

@@ -1,6 +1,6 @@
 // Cuts the power of the busiest node and checks that every guest survives.
-import { assertConnectionIntact } from '../../lab/traffic/answers.js';
 import { waitFor } from '../../lab/wait-for.js';
+import { endTraffic } from './failover.js';
 import { FLEET_TIMEOUT_MS, countFreezes, type Fleet } from './fleet.js';
 import { countQueries } from './queries.js';
 
@@ -34,9 +34,7 @@ export async function cutPower(fleet: Fleet): Promise<Recovery> {
   await fleet.protected(observer);
   const seconds = (Date.now() - began_ms) / 1000;
   const queries = ((await countQueries(lab)) - before.queries) / (placements.length - bystanders.length);
-  await Promise.all(traffics.map((traffic) => traffic.answered(10)));
-  const gaps_ms = traffics.map(({ answers }) => answers.longestGap_ms(began_ms, Date.now()));
-  for (const traffic of traffics) assertConnectionIntact(await traffic.stop());
+  const gaps_ms = await endTraffic(traffics, began_ms);
   const freezes = (await countFreezes(bystanders)) - before.freezes;
   return { gaps_ms, seconds, queries, bystander_freezes: bystanders.length > 0 ? freezes : undefined };
 }

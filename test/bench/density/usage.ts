@@ -1,72 +1,85 @@
-// Samples the CPU time and memory of a test cluster's processes, by component. See proc(5).
+// Divides the CPU time and the memory of a test cluster's processes into parts.
 import type { Lab } from '../../lab/lab.js';
+import { GUEST_MIB } from './fleet.js';
+import { listProcesses, privateMib, type Process } from './processes.js';
 
-/** `actions` are the OCF actions. `cluster` is Corosync and Pacemaker. `plain` is the QEMU without Kemari. */
-export const COMPONENTS = ['qemu', 'engine', 'supervisor', 'actions', 'cluster', 'plain'] as const;
-export type Component = (typeof COMPONENTS)[number];
-export type Usage = Readonly<Record<Component, number>>;
+/** The parts and their titles. */
+export const PARTS = {
+  actions: 'monitors and other actions',
+  supervisors: 'supervisors',
+  children: "supervisors' children",
+  engines: 'engines',
+  qemu: 'QEMU',
+  libvirt: 'libvirtd',
+  witness: 'witness',
+  cluster: 'Corosync and Pacemaker',
+} as const;
+export type Part = keyof typeof PARTS;
+export type Usage = Readonly<Record<Part, number>>;
 
-/** Clock ticks of /proc/PID/stat per second (USER_HZ of x86). */
-const TICKS_PER_SECOND = 100;
-/** The name of the unprotected guest's TAP device, which identifies its QEMU. */
-export const PLAIN_TAP = 'plain';
-
-/** Prints one line per process: whether it is the unprotected QEMU, its PSS in KiB if `$1` is set, and its stat file. */
-const LIST = `
-  for my $dir (glob '/proc/[0-9]*') {
-    my $read = sub { local $/; open(my $file, '<', "$dir/$_[0]") or return ''; <$file> // '' };
-    my $stat = $read->('stat') or next;
-    my ($pss) = $ARGV[0] ? $read->('smaps_rollup') =~ /^Pss: +(\\d+)/m : ();
-    print $read->('cmdline') =~ /,ifname=${PLAIN_TAP},/ ? 1 : 0, ' ', $pss // 0, ' ', $stat;
-  }`;
-
-function componentOf(name: string, isPlain: boolean): Component | undefined {
-  if (name.startsWith('qemu-system')) return isPlain ? 'plain' : 'qemu';
-  if (name === 'kemari-engine') return 'engine';
-  if (name === 'kemari') return 'supervisor';
-  return name.startsWith('pacemaker') || name === 'corosync' ? 'cluster' : undefined;
+export function usageOf(value: (part: Part) => number): Record<Part, number> {
+  const parts = Object.keys(PARTS) as Part[];
+  return Object.fromEntries(parts.map((part) => [part, value(part)])) as Record<Part, number>;
 }
 
-export function usageOf(value: (component: Component) => number): Usage {
-  return Object.fromEntries(COMPONENTS.map((one) => [one, value(one)])) as Record<Component, number>;
+export function total(usage: Usage, parts: readonly Part[]): number {
+  return parts.reduce((sum, part) => sum + usage[part], 0);
 }
 
-/** Sums the process list by component. CPU time includes reaped children, and those of the executor are the actions. */
-export function parseUsage(list: string): { readonly cpu_seconds: Usage; readonly memory_mib: Usage } {
-  const [cpu_seconds, memory_mib] = [{ ...usageOf(() => 0) }, { ...usageOf(() => 0) }];
-  for (const [, plain, pss, name = '', rest = ''] of list.matchAll(/^([01]) (\d+) \d+ \((.*)\) (.*)$/gm)) {
-    const component = componentOf(name, plain === '1');
-    if (component === undefined) continue;
-    const [user = NaN, system = NaN, childUser = NaN, childSystem = NaN] = rest
-      .split(' ')
-      .slice(11)
-      .map(Number);
-    cpu_seconds[component] += (user + system) / TICKS_PER_SECOND;
-    cpu_seconds[name === 'pacemaker-execd' ? 'actions' : component] +=
-      (childUser + childSystem) / TICKS_PER_SECOND;
-    memory_mib[component] += Number(pss) / 1024;
+/** Where a process belongs. A process without a part serves only the test cluster or the benchmark. */
+interface Role {
+  readonly node: string | undefined;
+  readonly own: Part | undefined;
+  /** The part of its children, unless their names select another. */
+  readonly below: Part | undefined;
+}
+
+const NO_ROLE: Role = { node: undefined, own: undefined, below: undefined };
+
+function partByName({ name, args }: Process): Part | undefined {
+  if (name.startsWith('qemu-system')) return 'qemu';
+  if (name === 'kemari-engine') return 'engines';
+  if (name === 'kemari' && args.includes('supervise')) return 'supervisors';
+  if (name === 'kemari' && args.at(-1) === 'witness') return 'witness';
+  if (name === 'libvirtd') return 'libvirt';
+  return /^(?:pacemaker|corosync)/.test(name) ? 'cluster' : undefined;
+}
+
+function roleOf(process: Process, parent: Role): Role {
+  const { name, args } = process;
+  // A node's PID 1 adopts the processes that Kemari detaches. Its arguments are bash, the script and the node's name.
+  if (name === 'boot.sh') return { node: args[2], own: undefined, below: 'children' };
+  // Only kemari tune needs pcsd.
+  if (name === 'pcsd') return NO_ROLE;
+  const own = partByName(process) ?? parent.below;
+  if (name === 'pacemaker-execd') return { node: parent.node, own, below: 'actions' };
+  return { node: parent.node, own, below: own === 'supervisors' ? 'children' : own };
+}
+
+function withRoles(processes: readonly Process[]): (Process & Role)[] {
+  const byPid = new Map(processes.map((one) => [one.pid, one]));
+  const find = (one: Process | undefined): Role => (one ? roleOf(one, find(byPid.get(one.parent))) : NO_ROLE);
+  return processes.map((one) => ({ ...one, ...find(one) }));
+}
+
+/**
+ * The CPU time so far. A short-lived process counts in the same part while it runs and after it has exited.
+ * @param node counts only the processes of this node
+ */
+export function cpuSeconds(processes: readonly Process[], node?: string): Usage {
+  const cpu_s = usageOf(() => 0);
+  for (const one of withRoles(processes)) {
+    if (node !== undefined && one.node !== node) continue;
+    if (one.own) cpu_s[one.own] += one.own_s;
+    if (one.below) cpu_s[one.below] += one.reaped_s;
   }
-  return { cpu_seconds, memory_mib };
+  return cpu_s;
 }
 
-async function listProcesses(lab: Lab, withMemory: boolean): Promise<string> {
-  const lists = lab.nodes.map((node) => lab.node(node).run(['perl', '-e', LIST, withMemory ? '1' : '0']));
-  return (await Promise.all(lists)).join('\n');
-}
-
-/** The CPU seconds that all nodes have used so far. */
-export async function cpuSeconds(lab: Lab): Promise<Usage> {
-  return parseUsage(await listProcesses(lab, false)).cpu_seconds;
-}
-
-/** The same for the processes with one name. */
-export async function cpuSecondsOf(lab: Lab, name: string): Promise<number> {
-  const lines = (await listProcesses(lab, false)).split('\n').filter((line) => line.includes(` (${name}) `));
-  if (lines.length === 0) throw new Error(`no node runs ${name}`);
-  return Object.values(parseUsage(lines.join('\n')).cpu_seconds).reduce((sum, seconds) => sum + seconds);
-}
-
-/** The proportional set size (PSS) on all nodes, including guest RAM. */
-export async function memoryMib(lab: Lab): Promise<Usage> {
-  return parseUsage(await listProcesses(lab, true)).memory_mib;
+/** The private memory on all hosts, without guest RAM. */
+export function memoryMib(lab: Lab): Usage {
+  const memory_mib = usageOf(() => 0);
+  for (const one of withRoles(listProcesses(lab)))
+    if (one.own) memory_mib[one.own] += privateMib(lab, one, GUEST_MIB);
+  return memory_mib;
 }

@@ -6,7 +6,8 @@ import { hasJournal } from '../../lab/kemari/journal.js';
 import { beginSlowAction } from '../../lab/slow-action.js';
 import { waitFor } from '../../lab/wait-for.js';
 import type { Placement } from '../density/fleet.js';
-import { OTHER, WAIT, type OutageCluster } from './cluster.js';
+import { WAIT } from '../density/tuned-fleet.js';
+import { OTHER, type OutageCluster } from './cluster.js';
 import { outageOf, type Outage } from './figures.js';
 
 /** These replies must follow the fencing and any merge, so that the measurement includes a gap that they end. */

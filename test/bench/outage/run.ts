@@ -4,7 +4,7 @@ import type { LabOptions } from '../../lab/settings.js';
 import type { DiskMode } from '../../scenarios/protected-guest.js';
 import type { Arguments } from '../arguments.js';
 import { spin } from '../cluster/measure.js';
-import type { Placement } from '../density/fleet.js';
+import { MANY_GUESTS, type Placement } from '../density/fleet.js';
 import { Results } from '../report/results.js';
 import type { Run } from '../run.js';
 import { messagesOf } from '../runner.js';
@@ -43,7 +43,6 @@ const LAYOUT_NAMES = LAYOUTS.map(({ name }) => name);
 /** The names for `--only` and `--skip`. */
 export const OUTAGE: readonly string[] = [...PARTS, ...LAYOUT_NAMES];
 
-const MANY_GUESTS = 10;
 /** With these limits, the losses of a primary on Pacemaker 3.0 with replicated disks add up to 20. */
 const ROUNDS_MAX_ON_3_0 = { outage_rounds: 6, outage_ten_vms_rounds: 2 };
 

@@ -1,6 +1,6 @@
 // Runs the test guest under ocf:heartbeat:VirtualDomain. It restarts the guest after a power cut, and it uses QEMU's
 // live migration for a planned move.
-import { domainPath, domainXml, writeDomain } from '../../lab/kemari/domain.js';
+import { domainPath, domainXml, writeDomain, type DomainOptions } from '../../lab/kemari/domain.js';
 import type { Lab } from '../../lab/lab.js';
 import { LIBVIRT_URI, startLibvirtd } from '../../lab/libvirt.js';
 import { guestAddress, guestEthernetAddress } from '../../lab/networks.js';
@@ -19,8 +19,8 @@ export class VirtualDomain {
   }
 
   /** Creates the resource on a two-node cluster that has fencing and the guest image. */
-  static async create(lab: Lab, accel: string): Promise<VirtualDomain> {
-    const xml = domainXml()
+  static async create(lab: Lab, accel: string, options: DomainOptions = {}): Promise<VirtualDomain> {
+    const xml = domainXml(options)
       .replace("type='kvm'", accel === 'kvm' ? "type='kvm'" : "type='qemu'")
       // The agent's probe needs the emulator's name on a rebooted node where libvirtd does not run yet.
       .replace('<devices>', '<devices><emulator>/usr/bin/qemu-system-x86_64</emulator>');

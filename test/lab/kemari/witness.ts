@@ -107,14 +107,15 @@ const quorumRoot = (lab: Lab) => join(lab.run, 'disks', 'quorum-host');
 /**
  * Creates the key and starts the witnesses: one on the host of a quorum device, and one on every node unless two nodes
  * have that device. Requires `installKemari`.
+ * @param tree the built source tree that the host of the quorum device installs, relative to the project
  */
-export async function setUpWitnesses(lab: Lab): Promise<Witness[]> {
+export async function setUpWitnesses(lab: Lab, tree = '.'): Promise<Witness[]> {
   const first = lab.node(lab.machines[0] ?? '');
   await first.run(['kemari', 'keygen', '--witness']);
   const input = await copyKey(lab, WITNESS_KEY);
   if (lab.settings.qdevice) {
     const root = quorumRoot(lab);
-    await lab.hub.run(['bash', join(PROJECT, 'packaging/install.sh'), '--destdir', root]);
+    await lab.hub.run(['bash', join(PROJECT, tree, 'packaging/install.sh'), '--destdir', root]);
     await lab.hub.run(['install', '-D', '-m', '600', '/dev/null', join(root, WITNESS_KEY)]);
     await lab.hub.run(['tee', join(root, WITNESS_KEY)], { input });
   }
