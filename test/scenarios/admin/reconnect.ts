@@ -67,6 +67,31 @@ export function reconnectScenarios(debian?: string): void {
     },
   );
 
+  test('a transport that only one node has applied fails the check until the other one can apply it', async () => {
+    const secondary = await guest.secondary();
+    const update = (value: string) => `pcs resource update vm1 transport=${value} --wait`;
+    await shell(guest, secondary, `${update('plain')}; mv ${SYNC_KEY} /tmp/key; ${update('tls')}`);
+    await fails(`.* could not connect to ${secondary} again: only one of them uses transport=plain`);
+    const { stdout } = await guest.lab.exec(secondary, ['kemari', 'status', 'vm1']);
+    expect(stdout).toContain('correct the parameter that it shows as rejected');
+    expect(stdout).toMatch(/rejected.*sync key .* does not exist/);
+    await shell(guest, secondary, `mv /tmp/key ${SYNC_KEY}`);
+    await passes();
+  });
+
+  test('a mistyped node in sync_address fails the check until it is corrected', async () => {
+    const primary = await guest.primary();
+    const secondary = guest.other(primary);
+    const addressOf = (node: string) => guest.lab.inventory.address(node, 'sync');
+    const update = (name: string) =>
+      `pcs resource update vm1 sync_address='${primary}:${addressOf(primary)};${name}:${addressOf(secondary)}' --wait`;
+    await shell(guest, primary, update('n9'));
+    const output = await fails(`${primary} could not connect to ${secondary} again: it has no sync address`);
+    expect(output).toContain(`correct the sync address or the sync port of ${secondary}`);
+    await shell(guest, primary, update(secondary));
+    await passes();
+  });
+
   test('after the repairs, the guest is protected again after a failover', async () => {
     const primary = await guest.primary();
     const traffic = await startTraffic(guest);
