@@ -185,6 +185,7 @@ test('only the listed modules spawn processes', async () => {
     'engine/probe.ts',
     'host/convert-tpm.ts',
     'host/disk-facts.ts',
+    'host/file-fingerprint.ts',
     'host/images.ts',
     'host/look-up.ts',
     'host/mounts.ts',
@@ -200,7 +201,7 @@ test('only the listed modules spawn processes', async () => {
     'pacemaker/tools.ts',
     'selftest/run.ts',
     'state/disk-copies.ts',
-    'supervisor/boot/next-boot.ts',
+    'supervisor/boot/start-check.ts',
     'supervisor/client/start-supervisor.ts',
     'supervisor/syslog.ts',
   ]);

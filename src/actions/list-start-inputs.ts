@@ -54,6 +54,8 @@ export function listStartInputs(
   const written = [
     ...images.map(({ source }) => (source.kind === 'local' ? source.path : undefined)),
     vm.console_log === undefined ? undefined : dirname(vm.console_log),
+    // The answer of `cpus` depends on the accelerator.
+    '/dev/kvm',
     // Unlike /sys/class/net, this directory always shows the caller's network namespace.
     ...linuxBridgesOf(vm).map((bridge) => `/proc/sys/net/ipv4/conf/${bridge}`),
   ];

@@ -6,12 +6,8 @@
 import { limits } from '../../common/limits.js';
 import type { Thread } from '../../common/process-identity.js';
 import type { EngineStatus } from '../../engine/messages.js';
+import { SUSPICION_MS } from '../model/schedule.js';
 import { disksHang } from './hanging-disks.js';
-
-/** The pause between two answers of an armed primary. It exceeds half a tick, so that one check follows each tick. */
-export const STALL_POLL_MS = 525;
-/** A request that waits this long is late. A data thread that stands still as long is checked more often. */
-export const SUSPICION_MS = 325;
 
 /** `engine`: the engine does not answer. `data-thread`: it answers, but its data thread is stalled, usually waiting for QEMU. */
 export type Stall = 'engine' | 'data-thread';

@@ -1,7 +1,13 @@
 import { expect, test } from 'vitest';
 import type { Thread } from '../../../src/common/process-identity.js';
 import type { EngineStatus } from '../../../src/engine/messages.js';
-import { isAnyAtWork, stallOf, type Stall } from '../../../src/supervisor/health/decide-stall.js';
+import {
+  isAnyAtWork,
+  isNearStall,
+  stallOf,
+  type Stall,
+} from '../../../src/supervisor/health/decide-stall.js';
+import { STALL_POLL_MS } from '../../../src/supervisor/model/schedule.js';
 import { status } from '../../fixtures/evidence.js';
 
 const STILL = { data_thread_idle_ms: 700 };
@@ -20,6 +26,13 @@ test.for<[string, Partial<EngineStatus>, number | undefined, Stall | undefined]>
   ['a guest on Xen', { ...STILL, accel: 'xen' }, undefined, undefined],
 ])('the stall for %s', ([, change, unanswered_ms, expected]) => {
   expect(stallOf(status({ role: 'primary', disks_busy: false, ...change }), unanswered_ms)).toBe(expected);
+});
+
+test('both kinds of stall show within 850 ms, whenever they begin', () => {
+  const engine = status({ role: 'primary', disks_busy: false });
+  expect(stallOf(engine, 850 - STALL_POLL_MS)).toBe('engine');
+  const idle = (data_thread_idle_ms: number) => isNearStall({ ...engine, data_thread_idle_ms });
+  expect([idle(250), idle(850 - STALL_POLL_MS), idle(599)]).toEqual([false, true, true]);
 });
 
 test.for<[name: string, state: string, user_ticks: number, boolean]>([

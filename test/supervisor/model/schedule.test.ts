@@ -15,7 +15,8 @@ function runs(job: Job, change: Partial<Model>): number[] {
 
 const replica = (connected: boolean) =>
   ({ engine: { state: 'in-sync', peer: { connected } } }) as Observation;
-const PROTECTED = { engine: { state: 'protected' } } as Observation;
+const PROTECTED = { engine: { state: 'protected', data_thread_idle_ms: 0 } } as Observation;
+const SLOW = { engine: { state: 'protected', data_thread_idle_ms: 400 }, seen_at: 0 } as Observation;
 const ALONE = { failover_while_busy: true, observation: replica(false) };
 
 test.for<[Job, Partial<Model>, number[]]>([
@@ -25,7 +26,13 @@ test.for<[Job, Partial<Model>, number[]]>([
   ['fencing', { fencing: 'waiting', link_down_at: -29_400 }, [0, 0.25, 0.5, 1.5, 2.5]],
   ['hung_primary', ALONE, []],
   ['hung_primary', { observation: PROTECTED }, [0, 1, 2, 3, 4]],
-  ['hung_primary', { observation: PROTECTED, witness: '{}' }, [0, 0.25, 0.5, 0.75, 1]],
+  ['hung_primary', { observation: PROTECTED, witness: '{}' }, [0, 0.55, 1.1, 1.65, 2.2]],
+  [
+    'hung_primary',
+    { observation: { ...PROTECTED, seen_at: 1000 }, witness: '{}' },
+    [1.55, 2.1, 2.65, 3.2, 3.75],
+  ],
+  ['hung_primary', { observation: SLOW, witness: '{}' }, [0, 0.25, 0.5, 0.75, 1]],
   ['hung_primary', { is_stall_suspected: true }, [0, 0.1, 0.2, 0.3, 0.4]],
   ['takeover', { observation: replica(true) }, []],
   ['takeover', ALONE, [0, 1, 2, 3, 4]],
@@ -54,7 +61,7 @@ test.for<[Job, Partial<Model>, number[]]>([
   ['cib_settings', { started_at: -1_000_000, cib_change: { at: 0, mtime_ms: 1 } }, [0, 5, 15, 35, 75]],
   ['cib_settings', { cib_held_until: 15_000 }, [15, 35, 75, 155, 315]],
   ['probe_record', { probed_at: undefined }, []],
-  ['degraded', { protected_at: 0 }, [10, 40, 70, 100, 130]],
+  ['degraded', { protected_at: 0 }, [10, 40, 100, 220, 460]],
   ['degraded', { protected_at: 0, operations: ['demote'] }, []],
 ])('%s with %j runs at %j', ([job, change, expected]) => {
   expect(runs(job, change)).toEqual(expected);

@@ -41,6 +41,22 @@ test('a grant from a reverted witness never counts, not even after its clock has
   expect(await heartbeat.claim('proven')).toBe(false);
 });
 
+test('a quiet pair reports nothing, and each heartbeat reports while the peer is silent', async () => {
+  const silences_ms = [0, 100, 199, 400, 600, 0, 0, 0];
+  const reported: number[] = [];
+  let beats = 0;
+  const ask = () => {
+    const ticket = { id: 'a', granted: null, peer_silent_ms: silences_ms[beats++], peer_armed: true };
+    if (beats === silences_ms.length) heartbeat.stop();
+    return Promise.resolve({ clock_ms: monotonic(), ticket });
+  };
+  const contact = { at: monotonic(), clock_ms: monotonic() };
+  const heartbeat = new Heartbeat({ ask } as unknown as WitnessClient, { secret: '00', contact } as Arming);
+  heartbeat.isArmed = true;
+  await heartbeat.run(() => reported.push(beats));
+  expect(reported).toEqual([1, 4, 5, 6]);
+});
+
 test.each([
   ['two nodes', 2, false, [], false],
   ['two nodes and a quorum device', 2, true, ['q'], true],
