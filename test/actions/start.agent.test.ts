@@ -85,7 +85,7 @@ test("the supervisor's heap limit is not passed to the engine", async () => {
     (await readFile(`/proc/${pid ?? 0}/environ`, 'utf8'))
       .split('\0')
       .filter((entry) => entry.startsWith('NODE_OPTIONS='));
-  expect(await options(supervisor?.pid)).toEqual(['NODE_OPTIONS=--max-semi-space-size=2']);
+  expect(await options(supervisor?.pid)).toEqual(['NODE_OPTIONS=--max-semi-space-size=1 --v8-pool-size=1']);
   expect(await options(engine?.pid)).toEqual([]);
 });
 

@@ -14,11 +14,11 @@ export interface SupervisorChild {
 export const lockedExitCode = 75;
 
 /**
- * Limits V8's two semi-spaces, which otherwise grow to 16 MiB each and never shrink. A single executable accepts this
- * option only from the environment. The option invalidates the code cache, and Node's warning about that would
- * corrupt the JSON log. The supervisor therefore logs warnings itself.
+ * Limits V8's two semi-spaces, which otherwise grow to 16 MiB each and never shrink, and its threads, which each keep their
+ * own free memory. A single executable accepts these options only from the environment. They invalidate the code cache, and
+ * Node's warning about that would corrupt the JSON log. The supervisor therefore logs warnings itself.
  */
-const nodeSettings = { NODE_OPTIONS: '--max-semi-space-size=2', NODE_NO_WARNINGS: '1' };
+const NODE_SETTINGS = ['NODE_OPTIONS=--max-semi-space-size=1 --v8-pool-size=1', 'NODE_NO_WARNINGS=1'];
 
 /** Drops per-action variables, and variables that slow down Node or change its behaviour. */
 function supervisorEnvironment(env: Environment): Record<string, string> {
@@ -32,11 +32,11 @@ function supervisorEnvironment(env: Environment): Record<string, string> {
 
 /**
  * The supervisor's command line. flock(1) ensures a single instance. The lock survives exec and is released at exit,
- * so it never becomes stale.
+ * so it never becomes stale. The engine runs the same command after a crash of the supervisor.
  */
 export function supervisorCommand(paths: ResourcePaths): readonly string[] {
   const lock = ['--nonblock', '--conflict-exit-code', String(lockedExitCode), '--no-fork', paths.lock];
-  return ['flock', ...lock, ...selfCommand(), 'supervise', paths.run_dir];
+  return ['flock', ...lock, 'env', ...NODE_SETTINGS, ...selfCommand(), 'supervise', paths.run_dir];
 }
 
 /**
@@ -53,7 +53,7 @@ export async function startSupervisor(paths: ResourcePaths, env: Environment): P
       reject: false,
       buffer: false,
       extendEnv: false,
-      env: { ...supervisorEnvironment(env), ...nodeSettings },
+      env: supervisorEnvironment(env),
       stdin: 'ignore',
       // execa's types list the descriptors 3 to 9; any number is handed to spawn as it is.
       stdout: log as 3,
