@@ -182,8 +182,12 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
       }
       if (args.includes('--xen'))
         return withGuests(HOST_VM.packages, ['build', 'host-vm-xen'], HOST_VM.memory_mib);
-      // Ten small guests, each with two instances.
-      if (args.includes('--density')) return withGuests(CLUSTER, ['build', 'last-release'], 7000);
+      const libvirt = ['libvirt-daemon', 'libvirt-daemon-driver-qemu', 'libvirt-clients'];
+      if (args.includes('--density')) {
+        // Twenty small guests, each with two instances. A quick run has four, unless it names other parts.
+        const memory_mib = args.includes('--quick') && !args.includes('--only') ? 4600 : 13_000;
+        return withGuests([...CLUSTER, ...QUORUM_DEVICE, ...libvirt], ['build', 'last-release'], memory_mib);
+      }
       if (args.includes('--outage')) {
         return args.includes('3.0')
           ? withGuests(bootstrap, ['build', 'guest-disk', 'debian-13'], 7000)
@@ -200,7 +204,6 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
         const images = ['build', 'guest-pc', 'guest-debian', 'guest-disk', 'measures'] as const;
         return withGuests([...bootstrap, 'redis-tools', 'qemu-utils'], images, memory_mib + 5 * 1024);
       }
-      const libvirt = ['libvirt-daemon', 'libvirt-daemon-driver-qemu', 'libvirt-clients'];
       if (args.includes('--versus')) {
         // COLO adds two more copies of that guest, and its secondary keeps a third as a cache.
         const packages = [...bootstrap, ...libvirt, 'redis-tools', 'wrk'];

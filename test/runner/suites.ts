@@ -390,6 +390,13 @@ export const LONG_SUITES: readonly Suite[] = [
     vitest: [scenarios('busy')],
   },
   {
+    name: 'density',
+    description: 'Twenty VMs on a tuned pair survive a power failure of their node',
+    packages: [...CLUSTER, ...QUORUM_DEVICE],
+    memory_mib: 13_000,
+    vitest: [scenarios('density')],
+  },
+  {
     name: 'faults',
     description: 'Process crashes, hangs and clock changes in a cluster',
     packages: [...CLUSTER, 'nbdkit', 'nftables'],
