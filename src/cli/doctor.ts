@@ -23,6 +23,7 @@ import { freeBytes } from '../host/resources.js';
 import { explainAbsence } from '../monitoring/explain-absence.js';
 import { readOverview } from '../monitoring/overview.js';
 import { readAttributeHazards } from '../monitoring/read-hazards.js';
+import { isActionLimitPending } from '../pacemaker/action-limit.js';
 import { quorumVotes } from '../pacemaker/quorum-votes.js';
 import {
   cib,
@@ -38,7 +39,7 @@ import { examineDuplicates } from './examine-duplicates.js';
 import { collectHostEvidence, syncAddressesOf } from './host-evidence.js';
 import { testSyncPorts } from './port-evidence.js';
 import { collectSelftestEvidence } from './selftest-evidence.js';
-import { collectGapEvidence } from './tune-evidence.js';
+import { collectGapEvidence, readPacemakerLog } from './tune-evidence.js';
 import { collectXenEvidence } from './xen-evidence.js';
 
 /**
@@ -52,7 +53,11 @@ export async function doctor({ json }: { readonly json: boolean }, env: Environm
   const findings = [
     ...examine(cluster),
     ...examineClocks(clocks),
-    ...examineThrottle(cluster.settings, availableParallelism()),
+    ...examineThrottle(
+      cluster.settings,
+      availableParallelism(),
+      isActionLimitPending(await readPacemakerLog()),
+    ),
     ...(host ? await examineLocally(configuration, cluster, host, env) : [NOT_ROOT]),
   ];
   writeAll(1, json ? `${JSON.stringify(findings)}\n` : `${findings.map(describe).join('\n')}\n`);

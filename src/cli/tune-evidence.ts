@@ -9,6 +9,7 @@ import { descendants, type Element } from '../common/xml.js';
 import { diskWaitOf, type DiskWait } from '../config/disk-wait.js';
 import { readVm } from '../config/read-config.js';
 import { readSettings, type VmSettings } from '../doctor/settings.js';
+import { isActionLimitPending } from '../pacemaker/action-limit.js';
 import { isYes, nodeNamesById } from '../pacemaker/cib.js';
 import { parseCmap } from '../pacemaker/corosync-links.js';
 import { fencingWaitsOf } from '../pacemaker/early-promotion.js';
@@ -33,7 +34,7 @@ export async function collectGapEvidence(cib: Element): Promise<GapEvidence> {
   const [cmap, history, log, vms] = await Promise.all([
     corosyncMap().then(parseCmap),
     fencingHistory().catch(() => undefined),
-    readEnd(PACEMAKER_LOG).catch(() => ''),
+    readPacemakerLog(),
     Promise.all(settings.vms.map((vm) => inspectVm(cib, vm))),
   ]);
   const properties = new Map(descendants(cib, 'crm_config').flatMap((section) => [...pairsOf(section)]));
@@ -53,6 +54,7 @@ export async function collectTuneEvidence(cib: Element): Promise<TuneEvidence> {
     .map(({ attributes }) => attributes.get('type'));
   return {
     ...{ ...evidence, votes, cores: availableParallelism() },
+    is_limit_pending: isActionLimitPending(await readPacemakerLog()),
     searches: new Map(await Promise.all(searches)),
     uses_sbd:
       isYes(evidence.properties.get('have-watchdog')) ||
@@ -67,6 +69,11 @@ async function runsDlm(): Promise<boolean> {
     () => true,
     () => false,
   );
+}
+
+/** The end of the log. Empty if Pacemaker writes none, or if this user may not read it. */
+export function readPacemakerLog(): Promise<string> {
+  return readEnd(PACEMAKER_LOG).catch(() => '');
 }
 
 async function readEnd(path: string): Promise<string> {

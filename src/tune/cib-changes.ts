@@ -1,5 +1,6 @@
 // The changes in the CIB. They use Pacemaker's own tools, so they work with pcs and with crmsh. Pure.
 import type { VmSettings } from '../doctor/settings.js';
+import { LOAD_CHECK_S, LOWEST_THRESHOLD } from '../pacemaker/action-limit.js';
 import { pairsOf } from '../pacemaker/resources.js';
 import type { Change, CommandLine } from './change.js';
 
@@ -135,27 +136,48 @@ const PROPERTIES = {
     risk: 'Only node-action-limit bounds the number of parallel actions.',
     other_resources: 'More of their actions run in parallel.',
   },
-  'node-action-limit': {
-    benefit:
-      'A node promotes all VMs at once. This applies when its load level next changes, or Pacemaker restarts on it.',
-    risk: 'A node can start more guests at the same time.',
-    other_resources: 'More of their actions run in parallel.',
-  },
 } as const;
 
 export type Property = keyof typeof PROPERTIES;
 
+/** @param value undefined removes the property */
+function setProperty(name: Property | 'node-action-limit', value: string | undefined): CommandLine {
+  const edit = value === undefined ? ['--delete'] : ['--update', value];
+  return ['crm_attribute', '--type', 'crm_config', '--name', name, ...edit];
+}
+
 export function propertyChange(name: Property, value: string, previous: string | undefined): Change {
-  const set = (to: string | undefined): CommandLine => [
-    'crm_attribute',
-    ...['--type', 'crm_config', '--name', name],
-    ...(to === undefined ? ['--delete'] : ['--update', to]),
-  ];
   return {
     id: 'property',
     summary: `Set the cluster property ${name}=${value}`,
     ...PROPERTIES[name],
-    commands: [set(value)],
-    undo: [set(previous)],
+    commands: [setProperty(name, value)],
+    undo: [setProperty(name, previous)],
+  };
+}
+
+/**
+ * See `pacemaker/action-limit.ts`.
+ * @param threshold the value of `load-threshold` before and after this change
+ */
+export function actionLimitChange(
+  limit: number,
+  previous: string | undefined,
+  threshold: string | undefined,
+): Change {
+  const apply = (value: string | undefined): CommandLine[] => [
+    setProperty('node-action-limit', value),
+    setProperty('load-threshold', LOWEST_THRESHOLD),
+    ['sleep', `${LOAD_CHECK_S}`],
+    setProperty('load-threshold', threshold),
+  ];
+  return {
+    id: 'property',
+    summary: `Set the cluster property node-action-limit=${limit}`,
+    benefit: `A node promotes all VMs at once. The nodes apply the limit when their load level changes, so tune lowers load-threshold for ${LOAD_CHECK_S} s.`,
+    risk: 'For about a minute, each node runs one action at a time. Afterwards, it can start more guests at the same time.',
+    other_resources: 'The same applies to their actions.',
+    commands: apply(`${limit}`),
+    undo: apply(previous),
   };
 }

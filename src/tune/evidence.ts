@@ -52,4 +52,6 @@ export interface TuneEvidence extends GapEvidence {
   readonly uses_dlm: boolean;
   /** The CPUs of this node. */
   readonly cores: number;
+  /** See `pacemaker/action-limit.ts`. */
+  readonly is_limit_pending: boolean;
 }

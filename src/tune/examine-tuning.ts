@@ -1,7 +1,9 @@
 // Finds the tuned settings that a VM lacks, and those with which it is less safe, for `kemari doctor` and `kemari tune`. Pure.
 import { shellWord } from '../common/shell-word.js';
+import { MANY_VMS } from '../doctor/examine-throttle.js';
 import type { Finding } from '../doctor/finding.js';
-import { EARLY_PROPERTIES, type FencingWait } from '../pacemaker/early-promotion.js';
+import { advisedTransitionDelay, EARLY_PROPERTIES, type FencingWait } from '../pacemaker/early-promotion.js';
+import { timeOf } from '../pacemaker/fencing-settings.js';
 import { operationHazards } from '../pacemaker/hazards.js';
 import { topologyObstacle } from '../witness/topology.js';
 import type { GapEvidence, VmEvidence } from './evidence.js';
@@ -36,9 +38,26 @@ function examineMissing({ settings }: GapEvidence, vm: VmEvidence): Omit<Finding
   ];
 }
 
+/** Reports a delay that tune has set for far fewer VMs. */
+function examineDelay({ cmap, properties, vms }: GapEvidence): Finding[] {
+  const advised = (count: number): number => advisedTransitionDelay(cmap.has('quorum.device.model'), count);
+  const delay_ms = timeOf(properties.get('transition-delay'));
+  const isUsed = delay_ms > 0 && vms.some((vm) => vm.has_witness && isPromotedEarly(vm));
+  if (!isUsed || vms.length <= MANY_VMS || delay_ms > advised(vms.length - MANY_VMS)) return [];
+  if (delay_ms >= advised(vms.length)) return [];
+  return [
+    {
+      about: 'tuning of the cluster',
+      verdict: 'weak',
+      says: `transition-delay is ${delay_ms} ms, which is too short for ${vms.length} VMs: a late CIB update can postpone their promotions`,
+      remedy: `pcs property set --force transition-delay=${advised(vms.length)}ms`,
+    },
+  ];
+}
+
 export function examineTuning(evidence: GapEvidence): readonly Finding[] {
   const obstacle = topologyObstacle(evidence.cmap, evidence.settings.nodes.length);
-  return evidence.vms.flatMap((vm) => {
+  const ofVms = evidence.vms.flatMap((vm) => {
     const about = `tuning of ${vm.id}`;
     const findings: Finding[] = obstacle
       ? []
@@ -58,4 +77,5 @@ export function examineTuning(evidence: GapEvidence): readonly Finding[] {
       });
     return findings;
   });
+  return [...ofVms, ...examineDelay(evidence)];
 }

@@ -1,13 +1,14 @@
 // Decides what `kemari tune` changes, and predicts the gaps before and after. Pure.
-import { advisedActionLimit } from '../doctor/examine-throttle.js';
 import { canLoseQuorum, SBD_RESET } from '../doctor/examine-quorum-loss.js';
 import type { VmSettings } from '../doctor/settings.js';
+import { actionLimitInEffect, advisedActionLimit } from '../pacemaker/action-limit.js';
 import { timeOf } from '../pacemaker/fencing-settings.js';
 import { advisedTransitionDelay, EARLY_PROPERTIES } from '../pacemaker/early-promotion.js';
 import { operationHazards } from '../pacemaker/hazards.js';
 import { topologyObstacle } from '../witness/topology.js';
 import type { Advice, Change, Proposal } from './change.js';
 import {
+  actionLimitChange,
   JOURNAL_RISK,
   journalChange,
   propertyChange,
@@ -133,7 +134,7 @@ function tunedDelay({ cmap, properties, vms }: GapEvidence): number {
 }
 
 function planProperties(evidence: TuneEvidence, early: readonly VmPlan[]): Map<Property, string> {
-  const { properties, settings, cores } = evidence;
+  const { properties } = evidence;
   const values = new Map<Property, string>();
   const causes = new Set(early.flatMap(({ vm }) => vm.waits.map(({ cause }) => cause)));
   if (early.length > 0 && tunedDelay(evidence) > timeOf(properties.get('transition-delay')))
@@ -142,10 +143,17 @@ function planProperties(evidence: TuneEvidence, early: readonly VmPlan[]): Map<P
   // The fence action takes one place in the batch.
   const batch = Number(properties.get('batch-limit'));
   if (batch > 0 && batch <= early.length) values.set('batch-limit', EARLY_PROPERTIES['batch-limit']);
-  const vms = settings.vms.length;
-  if ((settings.throttle.action_limit ?? 2 * cores) < vms)
-    values.set('node-action-limit', `${advisedActionLimit(vms)}`);
   return values;
+}
+
+/** @param threshold the new `load-threshold`, if tune changes it */
+function planActionLimit(evidence: TuneEvidence, threshold: string | undefined): Change[] {
+  const { properties, settings, cores, is_limit_pending } = evidence;
+  const { action_limit } = settings.throttle;
+  if (actionLimitInEffect(action_limit, cores, is_limit_pending) >= settings.vms.length) return [];
+  const limit = Math.max(advisedActionLimit(settings.vms.length), action_limit ?? 0);
+  const previous = properties.get('node-action-limit');
+  return [actionLimitChange(limit, previous, threshold ?? properties.get('load-threshold'))];
 }
 
 /** Shorter timers make a loss of quorum more likely, so this change precedes all others. */
@@ -200,6 +208,7 @@ export function planTuning(evidence: TuneEvidence, token_ms?: number, wants_jour
     ...(journaled.length > 0 ? [journalChange(journaled)] : []),
     ...(witnesses.length > 0 ? [witnessChange(witnesses)] : []),
     ...[...properties].map(([name, value]) => propertyChange(name, value, evidence.properties.get(name))),
+    ...planActionLimit(evidence, properties.get('load-threshold')),
     ...(requires.length > 0 ? [requiresChange(requires.map(({ settings }) => settings))] : []),
   ];
   const advice = [...quorum.advice, ...timing.advice, ...plans.flatMap((plan) => plan.advice)];

@@ -425,22 +425,32 @@ test('a note says what a push of the configuration can cost', () => {
   expect(notes({ protection })).toBe('');
 });
 
+const raiseLimit = (limit: number, threshold: string): string =>
+  `pcs property set node-action-limit=${limit} load-threshold=1% && sleep 35 && pcs property set load-threshold=${threshold}`;
+const UNTHROTTLED = property('load-threshold', '0%') + property('node-action-limit', '32');
+
 test.each([
-  ['', 1, { verdict: 'good', note: true, remedy: 'pcs property set load-threshold=0%' }],
-  ['', 5, { verdict: 'weak', remedy: 'pcs property set load-threshold=0% node-action-limit=32' }],
+  ['', 1, false, { verdict: 'good', note: true, remedy: 'pcs property set load-threshold=0%' }],
+  ['', 5, false, { verdict: 'weak', remedy: raiseLimit(32, '0%') }],
+  [property('load-threshold', '1000%'), 20, false, { verdict: 'weak', remedy: raiseLimit(40, '1000%') }],
+  [UNTHROTTLED, 20, false, { verdict: 'good' }],
+  [UNTHROTTLED, 4, true, { verdict: 'good' }],
   [
-    property('load-threshold', '1000%'),
+    UNTHROTTLED,
     5,
-    { verdict: 'weak', remedy: 'pcs property set node-action-limit=32' },
+    true,
+    { verdict: 'weak', says: expect.stringContaining('is pending') as string, remedy: raiseLimit(32, '0%') },
   ],
-  [property('load-threshold', '1000%') + property('node-action-limit', '32'), 5, { verdict: 'good' }],
-])('the load throttle with %j and %i VMs on two cores', (properties, count, expected) => {
-  const settings = cib(properties);
-  const vms = Array.from({ length: count }, () => settings.vms).flat();
-  expect(examineThrottle({ ...settings, vms }, 2)).toEqual([
-    { about: 'load throttle', says: expect.any(String) as string, ...expected },
-  ]);
-});
+])(
+  'the load throttle with %j and %i VMs on two cores, pending: %s',
+  (properties, count, isPending, expected) => {
+    const settings = cib(properties);
+    const vms = Array.from({ length: count }, () => settings.vms).flat();
+    expect(examineThrottle({ ...settings, vms }, 2, isPending)).toEqual([
+      { about: 'load throttle', says: expect.any(String) as string, ...expected },
+    ]);
+  },
+);
 
 test.each([
   ['two votes', '', [TWO_NODE], undefined],

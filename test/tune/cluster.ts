@@ -7,7 +7,9 @@ import type { TuneEvidence, VmEvidence } from '../../src/tune/evidence.js';
 
 type Pairs = Readonly<Record<string, string>>;
 
-export interface Cluster extends Partial<Pick<TuneEvidence, 'votes' | 'uses_sbd' | 'uses_dlm'>> {
+export interface Cluster extends Partial<
+  Pick<TuneEvidence, 'votes' | 'uses_sbd' | 'uses_dlm' | 'is_limit_pending'>
+> {
   readonly nodes?: number;
   readonly qdevice?: boolean;
   /** The hosts whose witness answers. Default: all. */
@@ -78,6 +80,7 @@ export function evidenceOf(cluster: Cluster = {}): TuneEvidence {
   return {
     ...{ settings, cores: 2, fence_time: { ms: 10_000, samples: 1 } },
     ...{ uses_sbd: cluster.uses_sbd ?? false, uses_dlm: cluster.uses_dlm ?? false },
+    is_limit_pending: cluster.is_limit_pending ?? false,
     properties: new Map(Object.entries(properties)),
     cmap: new Map(Object.entries(cmap)),
     votes: cluster.votes ?? { total, needed: Math.floor(total / 2) + 1, has_tie_breaker: false, members },

@@ -5,6 +5,7 @@ import { planTuning } from '../../src/tune/plan.js';
 import { evidenceOf, PREFERRED_SPARE, type Cluster } from './cluster.js';
 
 const PROPERTIES = { 'no-quorum-policy': 'freeze', 'transition-delay': '300ms', 'load-threshold': '0%' };
+const LIMITED = { ...PROPERTIES, 'node-action-limit': '40' };
 const EARLY = ['transition-delay=300ms', 'load-threshold=0%'];
 const TUNED: Cluster = {
   ...{ properties: PROPERTIES, meta: { requires: 'quorum' }, vm: { has_witness: true } },
@@ -119,6 +120,41 @@ test('a failover journal needs the flag, and a promotion that can be early', () 
     expect(found).not.toContain('journal');
   const { advice } = planTuning(evidenceOf({ vm, meta: { requires: 'unfencing' } }));
   expect(JSON.stringify(advice)).not.toContain('--failover-journal');
+});
+
+test.for<[string, Cluster, string | undefined]>([
+  ['the default limit', { ...TUNED, vms: 20 }, '--update 0%'],
+  ['a new load-threshold', { vms: 20 }, '--update 0%'],
+  ['a cluster that keeps the default load-threshold', { vms: 20, qdevice: false }, '--delete'],
+  ['a sufficient limit', { ...TUNED, vms: 20, properties: LIMITED }, undefined],
+  ['a pending limit', { ...TUNED, vms: 20, properties: LIMITED, is_limit_pending: true }, '--update 0%'],
+  ['a pending limit that no VM needs', { ...TUNED, properties: LIMITED, is_limit_pending: true }, undefined],
+])('the load level changes after the action limit, with %s', ([, cluster, restored]) => {
+  const change = planTuning(evidenceOf(cluster)).changes.find(({ summary }) =>
+    summary.includes('action-limit'),
+  );
+  const set = 'crm_attribute --type crm_config --name';
+  expect(change?.commands.map(commandText)).toEqual(
+    restored && [
+      `${set} node-action-limit --update 40`,
+      `${set} load-threshold --update 1%`,
+      'sleep 35',
+      `${set} load-threshold ${restored}`,
+    ],
+  );
+  // An interrupted change must not leave the low threshold.
+  expect(change?.undo.at(-1)).toEqual(change?.commands.at(-1));
+});
+
+test.for<[number, string, string | undefined]>([
+  [4, '300ms', undefined],
+  [5, '300ms', '500ms'],
+  [20, '500ms', '800ms'],
+  [20, '800ms', undefined],
+])('the finding about %i VMs with transition-delay=%s', ([vms, delay, advised]) => {
+  const properties = { ...PROPERTIES, 'transition-delay': delay };
+  const [finding] = examineTuning(evidenceOf({ ...TUNED, vms, properties }));
+  expect(finding?.remedy).toBe(advised && `pcs property set --force transition-delay=${advised}`);
 });
 
 test('the undo commands restore earlier values and delete new ones', () => {
