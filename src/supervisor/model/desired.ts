@@ -5,7 +5,7 @@ import { isComplete } from '../../fencing/decide.js';
 import { decideScore } from '../../fencing/promotion/score.js';
 import { formatNodeState } from '../../state/attribute.js';
 import { formatCondition } from './condition.js';
-import { isActive, isCibHeld, isReplicaCutOff, type Model, type Observation } from './model.js';
+import { isActive, isCibHeld, isReplicaCutOff, pairedEngine, type Model, type Observation } from './model.js';
 import { BANNED, offeredScore, scoreAttributeValue } from './score-attribute.js';
 import { statusAttributeValue } from './status-attribute.js';
 
@@ -29,7 +29,7 @@ export function desiredAttributes(model: Model, score: string | null, now: numbe
     ...journalAttributes(model),
     sync_points: model.sync_points,
     pending: isActive(model) ? model.pending : model.pending && null,
-    silent_link: witness === undefined ? undefined : silentLink(model),
+    silent_link: witness === undefined ? undefined : silentLink(model, isHeld),
     hang_report: isActive(model) ? model.hang_report : model.hang_report && null,
     takeover_offer: offer && (now < offer.until && isReplicaCutOff(model) ? offer.value : null),
     ...{ last_failure, replaced, witness, advice, candidate, forced_boot, settings, disk_claim },
@@ -70,10 +70,12 @@ function journalAttributes({ observation, journal, old_primary }: Model): Attrib
   };
 }
 
-function silentLink(model: Model): string | null {
+/** During a hold, the deletion waits unless the link works again. Its process would delay the promotions of other VMs. */
+function silentLink(model: Model, isHeld: boolean): string | null | undefined {
   const engine = model.observation?.engine;
   const isSilent = isActive(model) && engine?.state === 'in-sync' && engine.peer.silent;
-  return isSilent ? String(engine.generation) : null;
+  if (isSilent) return String(engine.generation);
+  return isHeld && !pairedEngine(model) ? undefined : null;
 }
 
 function desiredScore(

@@ -112,6 +112,15 @@ test('only a replica with a witness reports a silent link, until it stops', () =
   expect(reportOf('in-sync', true, {})).toBeUndefined();
 });
 
+test('a hold delays the deletion of that report, unless the link works again', () => {
+  const reportOf = (state: EngineState, connected: boolean) => {
+    const engine = { state, generation: 3, peer: { connected, silent: false } } as EngineStatus;
+    return desiredAttributes(model(state, { witness: '{}', ...HOLD }, { engine }), null, 1).silent_link;
+  };
+  expect([reportOf('in-sync', false), reportOf('solo', false)]).toEqual([undefined, undefined]);
+  expect(reportOf('in-sync', true)).toBeNull();
+});
+
 test('a takeover offer stands only while the replica waits for its primary', () => {
   const offerOf = (state: EngineState, silent: boolean, change: Partial<Model> = {}) => {
     const engine = { state, peer: { connected: true, silent } } as EngineStatus;
