@@ -60,8 +60,8 @@ export const limits = {
   unpromoted_ms: 300_000,
   /** Interval for checking that the scheduler still wants a guest that runs before its promote. */
   unpromoted_check_ms: 5_000,
-  /** How long another action must be pending before a failover stops waiting for it. */
-  busy_action_ms: 500,
+  /** How long another action must be pending before a failover stops waiting for it. Two polls exceed it. */
+  busy_action_ms: 450,
   /** Added to the peer's silence when the fencer looks for an earlier fencing. Its records count whole seconds. */
   fencing_tolerance_ms: 2_000,
   /** A demotion without a demote action. Like the demote action, it must outlast the fencing of a failed target. */

@@ -7,6 +7,7 @@ import { dirname, join } from 'node:path';
 import { limits } from '../common/limits.js';
 import { NODE_ATTRIBUTES } from '../common/node-attributes.js';
 import { parseCmap } from './corosync-links.js';
+import { sharedQuery } from './shared-query.js';
 import { corosyncMap, queryAttributes, tool } from './tools.js';
 
 export const HEURISTICS = 'quorum.device.heuristics.';
@@ -25,13 +26,24 @@ const cmapctl = (...args: string[]): Promise<string> =>
 const publish = (...change: string[]): Promise<unknown> =>
   tool('attrd_updater', ['-p', '-n', ATTRIBUTE, ...change]).catch(() => undefined);
 
-/** In the mode `sync`, corosync-qdevice runs the heuristic at each membership change and when it connects. */
+/**
+ * In the mode `sync`, corosync-qdevice runs the heuristic at each membership change and when it connects. All VMs write
+ * the same values, so any write that begins after this call serves it.
+ */
 async function setHeuristic(): Promise<void> {
-  await Promise.all([
-    publish('-U', 'true'),
-    cmapctl('-s', PREFERENCE_KEY, 'str', '/bin/true'),
-    cmapctl('-s', MODE_KEY, 'str', 'sync'),
-  ]);
+  const run = async (): Promise<string> => {
+    await Promise.all([
+      publish('-U', 'true'),
+      cmapctl('-s', PREFERENCE_KEY, 'str', '/bin/true'),
+      cmapctl('-s', MODE_KEY, 'str', 'sync'),
+    ]);
+    return '';
+  };
+  await sharedQuery({
+    command: ['corosync-cmapctl', PREFERENCE_KEY],
+    timeout_ms: limits.cluster_tool_max_ms,
+    run,
+  });
 }
 
 async function hasHeuristic(): Promise<boolean> {

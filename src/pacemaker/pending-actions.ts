@@ -1,7 +1,7 @@
 // Pacemaker starts no transition until every action of the previous one has ended. The CIB records those actions as pending.
 import { descendants, type Element } from '../common/xml.js';
 import { parseCib } from './cib.js';
-import { tool } from './tools.js';
+import { nodeQuery } from './tools.js';
 
 export interface PendingAction {
   readonly resource: string;
@@ -17,7 +17,7 @@ const PENDING =
 /** Reads the local copy of the CIB. @throws AgentError if the cluster does not answer */
 export async function pendingActions(): Promise<PendingAction[]> {
   return readPendingActions(
-    parseCib(await tool('cibadmin', ['--query', '--no-children', '--xpath', PENDING])),
+    parseCib(await nodeQuery('cibadmin', ['--query', '--no-children', '--xpath', PENDING])),
   );
 }
 

@@ -1,7 +1,7 @@
 // Reads the current votes. A replica is promoted only if the nodes that survive the primary keep quorum.
 import { parseCmap } from './corosync-links.js';
 import type { Hazard } from './hazards.js';
-import { corosyncMap, tool } from './tools.js';
+import { corosyncMap, nodeQuery } from './tools.js';
 
 export interface QuorumVotes {
   readonly total: number;
@@ -36,7 +36,7 @@ export function readVotes(output: string): QuorumVotes | undefined {
 
 /** Returns undefined if Corosync does not answer or this node has no quorum. */
 export async function quorumVotes(): Promise<QuorumVotes | undefined> {
-  return await tool('corosync-quorumtool', ['-s']).then(readVotes, () => undefined);
+  return await nodeQuery('corosync-quorumtool', ['-s']).then(readVotes, () => undefined);
 }
 
 /**

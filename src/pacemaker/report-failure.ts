@@ -1,5 +1,5 @@
 import { limits } from '../common/limits.js';
-import { lookUpDc, tool } from './tools.js';
+import { lookUpDc, nodeQuery, tool } from './tools.js';
 
 /** The controller state when no transition is pending. */
 export const IDLE = 'S_IDLE';
@@ -14,7 +14,7 @@ export const JOINING = 'S_FINALIZE_JOIN';
 export async function controllerState(): Promise<string | undefined> {
   const controller = await lookUpDc();
   if (controller === undefined) return undefined;
-  const asked = await tool('crmadmin', ['--status', controller]).catch(() => '');
+  const asked = await nodeQuery('crmadmin', ['--status', controller]).catch(() => '');
   return /\bS_[A-Z_]+\b/.exec(asked)?.[0];
 }
 

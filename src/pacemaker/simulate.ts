@@ -7,8 +7,9 @@ import { descendants, type Element } from '../common/xml.js';
 import { isYes, parseCib } from './cib.js';
 import { readClusterStatus, type ClusterStatus, type InstanceStatus } from './cluster-status.js';
 import { parseScore } from './resource-settings.js';
+import { sharedQuery } from './shared-query.js';
 import { isSiteStopped } from './site-stop.js';
-import { tool } from './tools.js';
+import { nodeQuery, tool } from './tools.js';
 import { readGraph, type TransitionGraph } from './transition-graph.js';
 
 export interface Simulation extends TransitionGraph {
@@ -45,10 +46,10 @@ async function runScheduler(mode: readonly string[], timeout_ms: number, assumed
     }
     const text = await run(source, ...mode, '--output-as=xml', '--save-graph', `${directory}/graph`);
     const output = parseCib(text, 'crm_simulate');
-    const graph = parseCib(await readFile(`${directory}/graph`, 'utf8'), 'crm_simulate');
+    const graph = await readFile(`${directory}/graph`, 'utf8');
     const cib = await readFile(`${directory}/cib`, 'utf8');
     const [, quorum] = /have-quorum="(\w+)"/.exec(cib) ?? [];
-    return { output, graph: readGraph(graph), cib, quorate: isYes(quorum) };
+    return { output, graph, cib, quorate: isYes(quorum) };
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
@@ -56,12 +57,16 @@ async function runScheduler(mode: readonly string[], timeout_ms: number, assumed
 
 const isInstance = (id: string | undefined, resource: string) => id?.replace(/:\d+$/, '') === resource;
 
-/** The next transition. This is faster than `simulate`. */
+const parseGraph = (text: string): TransitionGraph => readGraph(parseCib(text, 'crm_simulate'));
+
+/** The next transition. This is faster than `simulate`, and the VMs of a node share it. */
 export async function nextTransition(
   timeout_ms: number = limits.whole_cib_ms,
   assumed?: string,
 ): Promise<TransitionGraph> {
-  return (await runScheduler(['--run', '--quiet'], timeout_ms, assumed)).graph;
+  const run = async (remaining_ms: number): Promise<string> =>
+    (await runScheduler(['--run', '--quiet'], remaining_ms, assumed)).graph;
+  return parseGraph(await sharedQuery({ command: ['crm_simulate', assumed ?? ''], timeout_ms, run }));
 }
 
 /** The next transition after an edit of the CIB's text. */
@@ -69,8 +74,8 @@ export async function transitionAfter(
   edit: (cib: string) => string,
   timeout_ms: number = limits.whole_cib_ms,
 ): Promise<TransitionGraph> {
-  const text = edit(await tool('cibadmin', ['--query'], limits.cib_bytes, timeout_ms));
-  return (await runScheduler(['--run', '--quiet'], timeout_ms, undefined, { text })).graph;
+  const text = edit(await nodeQuery('cibadmin', ['--query'], timeout_ms));
+  return parseGraph((await runScheduler(['--run', '--quiet'], timeout_ms, undefined, { text })).graph);
 }
 
 /** Edits the text, because parsing and serializing a large CIB would take longer than the scheduler does. Pure. */
@@ -103,7 +108,7 @@ export async function simulate(timeout_ms: number, assumed?: string, file?: stri
   const { output, graph, cib, quorate } = await runScheduler(['--simulate'], timeout_ms, assumed, input);
   const outcome = outcomeOf(output);
   return {
-    ...graph,
+    ...parseGraph(graph),
     outcome: { ...outcome, quorate },
     isSiteStopped: () => isSiteStopped(parseCib(cib, 'crm_simulate')),
     nodesOf: (resource) =>

@@ -7,6 +7,7 @@ import { parseCib } from './cib.js';
 import { readClusterStatus, withWholeReasons, type ClusterStatus } from './cluster-status.js';
 import { lastFencings, type FencingRecord } from './fencing-history.js';
 import { ToolTimeoutError } from './growing-timeout.js';
+import { sharedQuery } from './shared-query.js';
 
 /** Spawn errors for a missing or non-executable program. */
 const NOT_INSTALLED: readonly (string | undefined)[] = ['ENOENT', 'EACCES'];
@@ -58,6 +59,16 @@ export async function tool(
   return result.stdout;
 }
 
+/** Like `tool`, for a query whose answer is the same for all VMs of this node. See `shared-query.ts`. */
+export function nodeQuery(
+  name: string,
+  args: readonly string[],
+  timeout_ms: number = limits.cluster_tool_ms,
+): Promise<string> {
+  const run = (remaining_ms: number): Promise<string> => tool(name, args, limits.cib_bytes, remaining_ms);
+  return sharedQuery({ command: [name, ...args], timeout_ms, run });
+}
+
 /** @throws AgentError if the cluster does not answer */
 export async function nodeName(): Promise<string> {
   return readNodeName(await tool('crm_node', ['-n']));
@@ -74,7 +85,7 @@ export function readNodeName(output: string): string {
 
 /** The nodes section of the CIB. @throws AgentError if the cluster does not answer */
 export async function cibNodes(): Promise<Element> {
-  return parseCib(await tool('cibadmin', ['--query', '--scope', 'nodes']));
+  return parseCib(await nodeQuery('cibadmin', ['--query', '--scope', 'nodes']));
 }
 
 /** Merges `xml` into the element that `xpath` selects. @throws AgentError if nothing matches or the cluster rejects the update */
@@ -104,29 +115,24 @@ export async function setUtilization(resource: string, name: string, value: stri
 
 /** The local copy of the CIB. @throws AgentError if the cluster does not answer */
 export async function cib(): Promise<Element> {
-  return parseCib(await tool('cibadmin', ['--query'], limits.cib_bytes, limits.whole_cib_ms));
+  return parseCib(await nodeQuery('cibadmin', ['--query'], limits.whole_cib_ms));
 }
 
 /** The configuration section of the CIB. @throws AgentError if the cluster does not answer */
 export async function cibConfiguration(): Promise<Element> {
   const args = ['--query', '--scope', 'configuration'];
-  return parseCib(await tool('cibadmin', args, limits.cib_bytes, limits.whole_cib_ms));
+  return parseCib(await nodeQuery('cibadmin', args, limits.whole_cib_ms));
 }
 
 /** The status of all nodes and resources. @throws AgentError if the cluster does not answer */
 export async function clusterStatus(): Promise<ClusterStatus> {
-  const output = await tool(
-    'crm_mon',
-    ['--one-shot', '--output-as=xml'],
-    limits.cib_bytes,
-    limits.whole_cib_ms,
-  );
+  const output = await nodeQuery('crm_mon', ['--one-shot', '--output-as=xml'], limits.whole_cib_ms);
   return await withWholeReasons(readClusterStatus(parseCib(output, 'crm_mon')), queryAttributes);
 }
 
 /** Corosync's runtime configuration, one key per line. @throws AgentError if Corosync does not answer */
 export async function corosyncMap(): Promise<string> {
-  return await tool('corosync-cmapctl', [], limits.cib_bytes);
+  return await nodeQuery('corosync-cmapctl', []);
 }
 
 /**
@@ -147,7 +153,7 @@ export async function fencersOf(node: string): Promise<readonly string[]> {
 export async function fencingHistory(timeout_ms?: number): Promise<Element> {
   // Without --verbose, stonith_admin prints only one event in total.
   const args = ['--history', '*', '--verbose', '--output-as=xml'];
-  return parseCib(await tool('stonith_admin', args, limits.cib_bytes, timeout_ms), 'stonith_admin');
+  return parseCib(await nodeQuery('stonith_admin', args, timeout_ms), 'stonith_admin');
 }
 
 /** The last fencing result of each node, for display. Empty if the fencer does not answer. */
@@ -157,14 +163,14 @@ export async function fencingRecords(): Promise<ReadonlyMap<string, FencingRecor
 
 /** The node whose controller answers as the DC, if any does. */
 export async function lookUpDc(): Promise<string | undefined> {
-  const looked = await tool('crmadmin', ['--dc_lookup']).catch(() => '');
+  const looked = await nodeQuery('crmadmin', ['--dc_lookup']).catch(() => '');
   return /(?:^|: )(\S+)\s*$/.exec(looked.trim())?.[1];
 }
 
 /** Whether this node has quorum. Returns false if the query fails. */
 export async function hasQuorum(): Promise<boolean> {
   try {
-    return (await tool('crm_node', ['-q'])).trim() === '1';
+    return (await nodeQuery('crm_node', ['-q'])).trim() === '1';
   } catch {
     return false;
   }

@@ -4,7 +4,8 @@ import { pino } from 'pino';
 import { messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { openLog } from '../common/open-log.js';
-import { enginePath, pathsOf, type Environment } from '../common/paths.js';
+import { enginePath, pathsOf, runRoot, type Environment } from '../common/paths.js';
+import { shareQueriesIn } from '../pacemaker/shared-query.js';
 import { ClusterReader } from './cluster/cluster-reader.js';
 import { Store } from './model/store.js';
 import { OwnAttributes } from './cluster/own-attributes.js';
@@ -24,6 +25,7 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
   delete process.env['NODE_NO_WARNINGS'];
   const paths = pathsOf(basename(runDir), env);
   const launch = await readLaunch(paths.launch);
+  shareQueriesIn(runRoot(env));
   const lines = pino.destination({
     dest: openLog(paths.log),
     sync: true,

@@ -37,6 +37,11 @@ function fencingPollMs(since: number, now: number): number {
   return now - since < limits.fencing_fast_poll_for_ms ? limits.fencing_poll_ms : limits.tick_ms;
 }
 
+/** Rounds down to a multiple of the interval. The supervisors of a node then poll together, and share their queries. */
+function inStep(due: number, interval_ms: number): number {
+  return Math.floor(due / interval_ms) * interval_ms;
+}
+
 /** Maintenance of the CIB waits for operations and for the hold. */
 function whenQuiet(rule: Rule): Rule {
   return (model, last, now) =>
@@ -91,9 +96,10 @@ export const SCHEDULE = {
   busy(model, { began_at, ended_at }, now) {
     const isDue = model.failover_while_busy && isActive(model) && model.operations.length === 0;
     if (!isDue || !mayAwaitPacemaker(model)) return Infinity;
-    if (model.busy_at === undefined) return ended_at + limits.tick_ms;
+    if (model.busy_at === undefined) return inStep(ended_at + limits.tick_ms, limits.tick_ms);
     const duration_ms = Math.min(ended_at - began_at || 0, limits.tick_ms);
-    return ended_at + Math.max(fencingPollMs(model.link_down_at ?? model.busy_at, now), duration_ms);
+    const poll_ms = fencingPollMs(model.link_down_at ?? model.busy_at, now);
+    return inStep(ended_at + Math.max(poll_ms, duration_ms), poll_ms);
   },
   unpromoted: whenQuiet(({ observation }, last) =>
     after(observation?.resumed_at, last, limits.unpromoted_check_ms),

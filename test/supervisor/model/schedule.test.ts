@@ -19,6 +19,18 @@ const PROTECTED = { engine: { state: 'protected', data_thread_idle_ms: 0 } } as 
 const SLOW = { engine: { state: 'protected', data_thread_idle_ms: 400 }, seen_at: 0 } as Observation;
 const ALONE = { failover_while_busy: true, observation: replica(false) };
 
+test.for<[number | undefined, number]>([
+  [undefined, 6000],
+  [5000, 5250],
+])(
+  'with busy_at=%s, supervisors whose polls have ended at different times poll together',
+  ([busy_at, due]) => {
+    const model: Model = { ...initialModel(0), phase: 'running', ...ALONE, busy_at };
+    const dueAfter = (ended_at: number) => SCHEDULE.busy(model, { began_at: 5000, ended_at }, ended_at);
+    expect([5020, 5090, 5240].map(dueAfter)).toEqual([due, due, due]);
+  },
+);
+
 test.for<[Job, Partial<Model>, number[]]>([
   ['tick', {}, [1, 2, 3, 4, 5]],
   ['verify', { phase: 'lost' }, [30, 60, 90, 120, 150]],

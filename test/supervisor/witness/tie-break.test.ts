@@ -19,15 +19,16 @@ vi.mock('../../../src/pacemaker/tools.js', () => ({
   corosyncMap: () =>
     Promise.resolve([...corosync.cmap].map(([key, value]) => `${key} (str) = ${value}`).join('\n')),
   queryAttributes: () => Promise.resolve(new Map(corosync.preferred.map((node) => [node, 'true']))),
+  // Only corosync-quorumtool comes here.
+  nodeQuery: () => {
+    const rows = corosync.quorate.map((id) => `${id} 1 A,V,NMW n${id}`);
+    const output = ['Total votes: 2', 'Quorum: 2', ...rows].join('\n');
+    return rows.length > 0 ? Promise.resolve(output) : Promise.reject(new Error('no quorum'));
+  },
   tool: (name: string, [option, ...words]: string[]) => {
     if (name === 'attrd_updater') {
       if (words.includes('-U')) corosync.preferred.push('n1');
       return Promise.resolve('');
-    }
-    if (name === 'corosync-quorumtool') {
-      const rows = corosync.quorate.map((id) => `${id} 1 A,V,NMW n${id}`);
-      const output = ['Total votes: 2', 'Quorum: 2', ...rows].join('\n');
-      return rows.length > 0 ? Promise.resolve(output) : Promise.reject(new Error('no quorum'));
     }
     if (option === '-s') corosync.cmap.set(words[0] ?? '', words[2] ?? '');
     else for (const key of words) corosync.cmap.delete(key);
