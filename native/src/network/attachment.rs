@@ -120,6 +120,11 @@ impl Attachment {
         (lock(&self.table_owner).as_mut()).is_some_and(nftables::Session::has_ended)
     }
 
+    /// Whether the rules depend on a process, whose end causes no link event.
+    pub(super) fn may_lose_rules(&self) -> bool {
+        lock(&self.table_owner).is_some()
+    }
+
     /// Installs the filter and the rate limits again. If that fails, the device goes down, so that no frame passes unfiltered.
     pub(super) fn restore_rules(&self) -> io::Result<()> {
         (self.install_rules()).or_else(|error| self.tap.set_up(false).and(Err(error)))

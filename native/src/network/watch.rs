@@ -190,19 +190,35 @@ impl Inspector {
                 }
                 has_failed = outcome.is_err();
             }
-            // A failed repair causes events, so they must not shorten this wait.
-            if self.is_stopped_within(if has_failed {
+            let is_polled = has_openvswitch || has_lacp;
+            let delay = if has_failed {
+                // A failed repair causes events, so they must not shorten this wait.
                 PORT_RETRY_INTERVAL
-            } else {
+            } else if self.ports.iter().any(|port| port.may_lose_rules()) {
                 PORT_CHECK_INTERVAL
-            }) {
+            } else {
+                let timeout = PORT_POLL_INTERVAL.saturating_sub(inspected_at.elapsed());
+                self.wait_for_event(is_polled.then_some(timeout));
+                // One change of the network causes several events. The rest of the interval collects them.
+                let passed = inspected_at.elapsed().as_nanos() % PORT_CHECK_INTERVAL.as_nanos();
+                PORT_CHECK_INTERVAL.saturating_sub(Duration::from_nanos_u128(passed))
+            };
+            if self.is_stopped_within(delay) {
                 return;
             }
             is_due = self.events.take()
                 || has_failed
                 || self.ports.iter().any(|port| port.has_lost_rules())
-                || ((has_openvswitch || has_lacp) && inspected_at.elapsed() >= PORT_POLL_INTERVAL);
+                || (is_polled && inspected_at.elapsed() >= PORT_POLL_INTERVAL);
         }
+    }
+
+    /// Waits for a link event or for the request to stop, and consumes neither.
+    fn wait_for_event(&self, timeout: Option<Duration>) {
+        let timeout = timeout.map(|time| Timespec::try_from(time).unwrap_or_default());
+        let mut polled = [self.stop.as_fd(), self.events.as_fd()]
+            .map(|descriptor| PollFd::from_borrowed_fd(descriptor, PollFlags::IN));
+        let _ = poll(&mut polled, timeout.as_ref());
     }
 
     fn is_stopped_within(&self, time: Duration) -> bool {

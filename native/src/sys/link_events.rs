@@ -3,6 +3,7 @@
 //! Source: rtnetlink(7), `RTMGRP_LINK`.
 
 use std::io;
+use std::os::fd::{AsFd, BorrowedFd};
 
 use netlink_sys::protocols::NETLINK_ROUTE;
 use netlink_sys::{Socket, SocketAddr};
@@ -12,6 +13,13 @@ use rustix::net::{RecvFlags, recv};
 /// A subscription in the network namespace of the thread that created it.
 #[derive(Debug)]
 pub struct LinkEvents(Socket);
+
+/// The descriptor is readable while [`LinkEvents::take`] would return true.
+impl AsFd for LinkEvents {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.0.as_fd()
+    }
+}
 
 impl LinkEvents {
     /// Subscribes.
