@@ -5,6 +5,7 @@ mod backlog;
 mod block_digests;
 mod delays;
 mod delta_cache;
+mod distribution;
 mod encoding;
 mod growth;
 mod overhead;

@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
 use super::delays::Delays;
+use super::distribution::{Distribution, Quantiles};
 
 /// The firmware can reset the machine once more during a reboot.
 const SAME_RESET: Duration = Duration::from_secs(1);
@@ -121,15 +121,12 @@ pub struct Statistics {
     pub delays: Delays,
     /// The references since the engine's start.
     pub references: ReferenceCounts,
-    pause_us: Histogram<u32>,
-    parts_us: [Histogram<u32>; Part::ALL.len()],
-    epoch_us: Histogram<u32>,
-    dirty_pages: Histogram<u32>,
-    transaction_bytes: Histogram<u32>,
+    pause_us: Distribution,
+    parts_us: [Distribution; Part::ALL.len()],
+    epoch_us: Distribution,
+    dirty_pages: Distribution,
+    transaction_bytes: Distribution,
 }
-
-/// Median, 99th percentile and maximum.
-pub type Quantiles = (u64, u64, u64);
 
 impl Statistics {
     /// Creates empty statistics.
@@ -144,11 +141,11 @@ impl Statistics {
             resets: (0, None),
             delays: Delays::default(),
             references: ReferenceCounts::default(),
-            pause_us: histogram(LARGEST_US),
-            parts_us: std::array::from_fn(|_| histogram(LARGEST_US)),
-            epoch_us: histogram(LARGEST_US),
-            dirty_pages: histogram(LARGEST_PAGES),
-            transaction_bytes: histogram(LARGEST_BYTES),
+            pause_us: Distribution::new(LARGEST_US),
+            parts_us: std::array::from_fn(|_| Distribution::new(LARGEST_US)),
+            epoch_us: Distribution::new(LARGEST_US),
+            dirty_pages: Distribution::new(LARGEST_PAGES),
+            transaction_bytes: Distribution::new(LARGEST_BYTES),
         }
     }
 
@@ -161,33 +158,33 @@ impl Statistics {
             &mut self.dirty_pages,
             &mut self.transaction_bytes,
         ];
-        parts.chain(others).for_each(Histogram::reset);
+        parts.chain(others).for_each(Distribution::reset);
     }
 
     /// Records a checkpoint of `pages` pages.
     pub fn record_checkpoint(&mut self, pages: usize) {
         self.checkpoints += 1;
         self.pages += pages as u64;
-        self.dirty_pages.saturating_record(pages as u64);
+        self.dirty_pages.record(pages as u64);
     }
 
     /// Records the guest's run time between two checkpoints.
     pub fn record_epoch(&mut self, ran: Duration) {
-        self.epoch_us.saturating_record(microseconds(ran));
+        self.epoch_us.record(microseconds(ran));
     }
 
     /// Records a transaction's size on the wire.
     pub fn record_transaction(&mut self, bytes: u64) {
         self.bytes += bytes;
-        self.transaction_bytes.saturating_record(bytes);
+        self.transaction_bytes.record(bytes);
     }
 
     /// Records a pause. `stopwatch` covers it up to the resume command.
     pub fn record_pause(&mut self, pause: Duration, stopwatch: Stopwatch) {
         self.pauses.record(pause);
-        self.pause_us.saturating_record(microseconds(pause));
+        self.pause_us.record(microseconds(pause));
         for (histogram, part) in self.parts_us.iter_mut().zip(stopwatch.finish(pause)) {
-            histogram.saturating_record(microseconds(part));
+            histogram.record(microseconds(part));
         }
     }
 
@@ -245,27 +242,27 @@ impl Statistics {
 
     /// Pauses in microseconds; `None` before the first.
     pub fn pause_us(&self) -> Option<Quantiles> {
-        quantiles(&self.pause_us)
+        self.pause_us.quantiles()
     }
 
     /// Duration of one pause phase in microseconds, or `None` before the first pause.
     pub fn part_us(&self, part: Part) -> Option<Quantiles> {
-        quantiles(&self.parts_us[part as usize])
+        self.parts_us[part as usize].quantiles()
     }
 
     /// Guest run time per epoch in microseconds, or `None` before the second checkpoint.
     pub fn epoch_us(&self) -> Option<Quantiles> {
-        quantiles(&self.epoch_us)
+        self.epoch_us.quantiles()
     }
 
     /// Pages per checkpoint; `None` before the first.
     pub fn dirty_pages(&self) -> Option<Quantiles> {
-        quantiles(&self.dirty_pages)
+        self.dirty_pages.quantiles()
     }
 
     /// Bytes per checkpoint; `None` before the first.
     pub fn transaction_bytes(&self) -> Option<Quantiles> {
-        quantiles(&self.transaction_bytes)
+        self.transaction_bytes.quantiles()
     }
 }
 
@@ -277,20 +274,6 @@ impl Default for Statistics {
 
 fn microseconds(time: Duration) -> u64 {
     u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
-}
-
-fn histogram(largest: u64) -> Histogram<u32> {
-    Histogram::new_with_max(largest, 2).expect("constant bounds are valid")
-}
-
-fn quantiles(histogram: &Histogram<u32>) -> Option<Quantiles> {
-    (!histogram.is_empty()).then(|| {
-        (
-            histogram.value_at_quantile(0.5),
-            histogram.value_at_quantile(0.99),
-            histogram.max(),
-        )
-    })
 }
 
 #[cfg(test)]
