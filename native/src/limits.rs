@@ -34,13 +34,13 @@ pub const IDLE_PAGES_MAX: u64 = 1024;
 pub const SCAN_INTERVAL_MAX: Duration = Duration::from_millis(10);
 /// Minimum interval between dirty-page scans.
 pub const SCAN_INTERVAL_MIN: Duration = Duration::from_millis(1);
-/// Buffer sizes that the data path preallocates at startup. Only the simulator, which starts thousands of engines per
+/// Buffer sizes that the data path maps at startup. Only the simulator, which starts thousands of engines per
 /// second, uses less than [`Sizes::FULL`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sizes {
     /// The initial capacity of the staging area, in pages.
     pub staging_pages: usize,
-    /// How long the initial capacity must suffice before the staging area returns to it.
+    /// How long a smaller part of the staging area must suffice before it returns the rest.
     pub staging_kept: Duration,
     /// Largest device state.
     pub device_state_bytes: usize,
@@ -48,7 +48,7 @@ pub struct Sizes {
     pub delta_cache_pages: usize,
     /// Pages that the initial sync sends between polls for guest packets.
     pub initial_sync_chunk_pages: usize,
-    /// Staging memory that the secondary allocates before the first transaction.
+    /// Staging memory that the secondary maps before the first transaction.
     pub assembly_bytes: usize,
     /// Consecutive slow acks after which the link counts as distant.
     pub distant_acks: u32,
@@ -73,7 +73,7 @@ impl Sizes {
     /// The production sizes.
     pub const FULL: Self = Self {
         staging_pages: STAGING_PAGES,
-        staging_kept: Duration::from_secs(60),
+        staging_kept: Duration::from_secs(20),
         device_state_bytes: DEVICE_STATE_MAX_BYTES,
         delta_cache_pages: DELTA_CACHE_PAGES,
         initial_sync_chunk_pages: INITIAL_SYNC_CHUNK_PAGES,
@@ -101,6 +101,10 @@ impl Sizes {
 
 /// How long an answer about the node's memory is reused. It comes from several files, which are too slow to read at each checkpoint.
 pub const MEMORY_ANSWER_LIFETIME: Duration = Duration::from_secs(1);
+/// The period after which a quiet engine returns its unused memory.
+pub const QUIET_PERIOD: Duration = Duration::from_secs(10);
+/// The most CPU time that a quiet engine uses in that period. An idle one uses a tenth of it.
+pub const QUIET_CPU_TIME: Duration = Duration::from_millis(400);
 /// How long a secondary that needs a resync refuses its primary. The supervisor usually enters solo mode much sooner.
 pub const RESYNC_REFUSAL_TIME: Duration = Duration::from_secs(10);
 /// An ack is slow if it takes this much longer than the transfer of its checkpoint. A faster one takes about as long as a pause,
@@ -139,7 +143,7 @@ pub const GUEST_ADDRESS_AGE: Duration = Duration::from_hours(1);
 pub const GUEST_ADDRESS_ECHO: Duration = Duration::from_secs(1);
 /// Minimum interval between two lists of those addresses on the sync link.
 pub const GUEST_ADDRESSES_INTERVAL: Duration = Duration::from_millis(250);
-/// Interval in which the network watch looks for link events and for a dead `nft`. It limits the rate of inspections.
+/// Interval in which the network watch handles link events and looks for a dead `nft`. It limits the rate of inspections.
 pub const PORT_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// Delay after a failed inspection or repair of a port.
 pub const PORT_RETRY_INTERVAL: Duration = Duration::from_secs(1);

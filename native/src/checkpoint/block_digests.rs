@@ -16,7 +16,7 @@ use rustix::rand::{GetRandomFlags, getrandom};
 
 use crate::limits::PAGE_BYTES;
 use crate::support::page_set::PageSet;
-use crate::sys::memory::PrefaultedBuffer;
+use crate::sys::private_memory::PrivateBuffer;
 use crate::wire::limits::BLOCK_BYTES;
 use crate::wire::{Known, page_hash};
 
@@ -29,7 +29,7 @@ pub(super) type PageDigests = [[u8; 8]; BLOCKS + 1];
 #[derive(Debug)]
 pub(super) struct BlockDigests {
     keyed: Polyval,
-    table: PrefaultedBuffer,
+    table: PrivateBuffer,
     valid: PageSet,
 }
 
@@ -38,11 +38,9 @@ impl BlockDigests {
         let mut key = [0; polyval::KEY_SIZE];
         // A request of up to 256 bytes is never short.
         getrandom(&mut key, GetRandomFlags::empty())?;
-        let mut table = PrefaultedBuffer::new(1)?;
-        table.resize_lazily(pages * size_of::<PageDigests>())?;
         Ok(Self {
             keyed: Polyval::new(&key.into()),
-            table,
+            table: PrivateBuffer::lazy(pages * size_of::<PageDigests>())?,
             valid: PageSet::new(pages),
         })
     }

@@ -9,8 +9,8 @@
 
 use std::io;
 
-use crate::limits::{PAGE_BYTES, Sizes};
-use crate::sys::memory::PrefaultedBuffer;
+use crate::limits::{DELTA_CACHE_PAGES, PAGE_BYTES, Sizes};
+use crate::sys::private_memory::PrivateBuffer;
 use crate::wire::{Base, CapturedRun, DeviceBase, device_state_hash, page_hash};
 
 /// Associativity of the cache.
@@ -29,24 +29,27 @@ struct Entry {
 /// A set-associative page cache that evicts the least recently written page.
 #[derive(Debug)]
 pub struct DeltaCache {
-    contents: PrefaultedBuffer,
+    contents: PrivateBuffer,
     entries: Box<[Entry]>,
     now: u64,
+    /// The value of `now` at the last [`Self::release_unused`].
+    released_at: u64,
     device_state: Vec<u8>,
     device_state_hash: Option<u64>,
 }
 
 impl DeltaCache {
-    /// Allocates the cache.
+    /// Maps the cache, which takes memory as it fills.
     ///
     /// # Errors
     /// If the allocation fails.
     pub fn new(sizes: Sizes) -> io::Result<Self> {
         let pages = sizes.delta_cache_pages;
         Ok(Self {
-            contents: PrefaultedBuffer::new(pages * PAGE_BYTES)?,
+            contents: PrivateBuffer::lazy(pages * PAGE_BYTES)?,
             entries: vec![Entry::default(); pages].into_boxed_slice(),
             now: 0,
+            released_at: 0,
             device_state: Vec::with_capacity(sizes.device_state_bytes),
             device_state_hash: None,
         })
@@ -57,7 +60,24 @@ impl DeltaCache {
         self.device_state_hash = None;
         if self.now > 0 {
             self.entries.fill(Entry::default());
-            self.now = 0;
+            self.contents.release(0..self.entries.len());
+            (self.now, self.released_at) = (0, 0);
+        }
+    }
+
+    /// Evicts the pages that were not written since the last call, and returns their memory.
+    ///
+    /// Only a cache of the minimum size does that. A larger one is a small share of its guest, and refilling it would load the link.
+    pub fn release_unused(&mut self) {
+        if self.entries.len() > DELTA_CACHE_PAGES {
+            return;
+        }
+        let since = std::mem::replace(&mut self.released_at, self.now);
+        for (slot, entry) in self.entries.iter_mut().enumerate() {
+            if entry.page.is_some() && entry.written_at <= since {
+                *entry = Entry::default();
+                self.contents.release(slot..slot + 1);
+            }
         }
     }
 
@@ -142,6 +162,7 @@ impl DeltaCache {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sys::private_memory::resident_pages;
     use proptest::collection::vec;
     use proptest::prelude::*;
     use std::collections::BTreeMap;
@@ -202,6 +223,26 @@ mod tests {
         }
         delta_cache.forget();
         assert!(delta_cache.base(5).is_none());
+    }
+
+    #[test]
+    fn only_a_small_cache_releases_the_pages_that_are_no_longer_written() {
+        for (ram_mib, keeps_all) in [(128, false), (1024, true)] {
+            let mut delta_cache = DeltaCache::new(Sizes::FULL.for_guest(ram_mib << 8))
+                .expect("allocate the delta cache");
+            note(&mut delta_cache, &[(5, 1), (6, 1)]);
+            delta_cache.release_unused();
+            assert!(delta_cache.base(5).is_some());
+            note(&mut delta_cache, &[(6, 2)]);
+            let before = resident_pages(&delta_cache.contents);
+            delta_cache.release_unused();
+            assert_eq!(delta_cache.base(5).is_some(), keeps_all);
+            assert_eq!(delta_cache.base(6).expect("cached").bytes, &[2; PAGE_BYTES]);
+            assert_eq!(
+                before - resident_pages(&delta_cache.contents),
+                usize::from(!keeps_all)
+            );
+        }
     }
 
     #[test]

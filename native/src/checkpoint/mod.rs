@@ -16,6 +16,7 @@ mod reference_index;
 mod scrub_pace;
 mod slowdown;
 mod staging;
+mod staging_size;
 mod statistics;
 mod tuning;
 
@@ -30,5 +31,6 @@ pub use reference_index::ReferenceIndex;
 pub use scrub_pace::ScrubPace;
 pub use slowdown::{Slowdown, SlowdownCause};
 pub use staging::Staging;
+pub use staging_size::{StagingRequest, StagingSize};
 pub use statistics::{Part, ReferenceCounts, Statistics, Stopwatch};
 pub use tuning::{Commit, Compression, Flush, SyncMode, Tuning, TuningChange, TuningError};

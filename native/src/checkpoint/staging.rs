@@ -1,5 +1,5 @@
-//! Holds captured pages and device state until the secondary has them. The buffer is prefaulted at startup, and changes its size only
-//! between checkpoints. A capture therefore allocates nothing while the guest is paused.
+//! Holds captured pages and device state until the secondary has them. The capacity changes only between checkpoints, so a capture
+//! does not call the allocator. Only the first part of the buffer takes memory. A capture that exceeds that part waits for the kernel.
 
 use std::io;
 use std::ops::Range;
@@ -7,28 +7,31 @@ use std::ops::Range;
 use crate::guest::{GuestError, Vm};
 use crate::limits::{PAGE_BYTES, Sizes};
 use crate::support::page_set::PageSet;
-use crate::sys::memory::PrefaultedBuffer;
+use crate::sys::private_memory::PrivateBuffer;
 use crate::wire::CapturedRun;
 
 /// The staging buffer. Queued frames refer to it, so it must not change until they are sent.
 #[derive(Debug)]
 pub struct Staging {
-    buffer: PrefaultedBuffer,
+    buffer: PrivateBuffer,
     pages: usize,
+    /// The first pages, which take memory.
+    resident_pages: usize,
     runs: Vec<CapturedRun>,
     device_state: Range<usize>,
 }
 
 impl Staging {
-    /// Allocates the buffer.
+    /// Maps the buffer, which takes no memory yet.
     ///
     /// # Errors
     /// If the allocation fails.
     pub fn new(sizes: Sizes) -> io::Result<Self> {
         let pages = sizes.staging_pages;
         Ok(Self {
-            buffer: PrefaultedBuffer::new(pages * PAGE_BYTES + sizes.device_state_bytes)?,
+            buffer: PrivateBuffer::lazy(pages * PAGE_BYTES + sizes.device_state_bytes)?,
             pages,
+            resident_pages: 0,
             runs: Vec::with_capacity(pages),
             device_state: 0..0,
         })
@@ -39,29 +42,40 @@ impl Staging {
         self.pages
     }
 
-    /// Raises the capacity to `pages`. No frame may refer to the buffer.
-    ///
-    /// # Errors
-    /// If the allocation fails. The capacity is then unchanged.
-    pub fn grow(&mut self, pages: usize) -> io::Result<()> {
-        let old_bytes = self.buffer.len();
-        (self.buffer).resize_lazily(old_bytes + (pages - self.pages) * PAGE_BYTES)?;
-        self.buffer[old_bytes..].fill(0);
-        self.runs.reserve(pages);
-        self.pages = pages;
-        Ok(())
+    /// The pages that a capture can fill without a fault.
+    pub fn resident_pages(&self) -> usize {
+        self.resident_pages
     }
 
-    /// Lowers the capacity to `pages`, and forgets the most recent copy. No frame may refer to the buffer.
+    /// Changes the capacity to `pages`. No frame may refer to the buffer. A change discards the most recent copy.
     ///
     /// # Errors
     /// If the kernel refuses. The capacity is then unchanged.
-    pub fn shrink(&mut self, pages: usize) -> io::Result<()> {
-        let bytes = self.buffer.len() - (self.pages - pages) * PAGE_BYTES;
-        self.buffer.resize_lazily(bytes)?;
-        self.runs.clear();
-        (self.pages, self.device_state) = (pages, 0..0);
+    pub fn resize(&mut self, pages: usize) -> io::Result<()> {
+        if pages != self.pages {
+            let state_bytes = self.buffer.len() - self.pages * PAGE_BYTES;
+            (self.buffer).resize_lazily(pages * PAGE_BYTES + state_bytes)?;
+            self.pages = pages;
+            self.release(self.resident_pages.min(pages));
+            self.runs.reserve(pages);
+        }
         Ok(())
+    }
+
+    /// Allocates the memory of the first `pages` pages.
+    pub fn prefault(&mut self, pages: usize) {
+        if pages > self.resident_pages {
+            self.buffer.prefault(self.resident_pages..pages);
+            self.resident_pages = pages;
+        }
+    }
+
+    /// Returns all memory behind the first `pages` pages, and discards the most recent copy. No frame may refer to the buffer.
+    pub fn release(&mut self, pages: usize) {
+        self.buffer.release(pages..self.buffer.len() / PAGE_BYTES);
+        self.resident_pages = self.resident_pages.min(pages);
+        self.runs.clear();
+        self.device_state = 0..0;
     }
 
     /// The number and the offset in the buffer of each page of the most recent copy, in ascending order.
@@ -94,6 +108,7 @@ impl Staging {
             next = run.end;
             last = Some(run.end);
         }
+        self.prefault(copied);
         capture(&self.runs, &mut self.buffer);
         last
     }
@@ -130,6 +145,7 @@ impl Staging {
                 };
             }
         }
+        self.resident_pages = self.resident_pages.max(used);
         self.runs.sort_unstable_by_key(|run| run.first_page);
     }
 
@@ -193,6 +209,7 @@ pub(super) fn each_run(
 mod tests {
     use super::*;
     use crate::sys::memory::{MemoryFile, SharedMapping};
+    use crate::sys::private_memory::resident_pages;
     use proptest::collection::btree_set;
     use proptest::prelude::*;
 
@@ -234,14 +251,36 @@ mod tests {
     }
 
     #[test]
+    fn only_the_used_part_takes_memory() {
+        // Smaller than a huge page.
+        let sizes = Sizes {
+            staging_pages: 128,
+            device_state_bytes: 0,
+            ..Sizes::FULL
+        };
+        let mut staging = Staging::new(sizes).expect("staging");
+        let resident =
+            |staging: &Staging| (staging.resident_pages(), resident_pages(staging.body()));
+        assert_eq!(resident(&staging), (0, 0));
+        staging.prefault(16);
+        assert_eq!(resident(&staging), (16, 16));
+        let mut pages = PageSet::new(100);
+        pages.fill();
+        staging.copy(|_, _| (), &pages, 0, 128);
+        assert_eq!(resident(&staging), (100, 100));
+        staging.release(8);
+        assert_eq!((resident(&staging), staging.pages()), ((8, 8), 128));
+    }
+
+    #[test]
     fn a_shrunk_area_has_its_initial_size_and_no_stale_copy() {
         let mut staging = Staging::new(Sizes::FULL).expect("staging");
         let (pages, bytes) = (staging.pages(), staging.buffer.len());
         let mut all = PageSet::new(2 * pages);
         all.insert(0..2 * pages);
-        staging.grow(2 * pages).expect("grow");
+        staging.resize(2 * pages).expect("grow");
         staging.copy(|_, _| (), &all, 0, 2 * pages);
-        staging.shrink(pages).expect("shrink");
+        staging.resize(pages).expect("shrink");
         assert_eq!((staging.pages(), staging.buffer.len()), (pages, bytes));
         assert!(staging.runs().is_empty());
         assert_eq!(

@@ -2,6 +2,7 @@
 
 mod cpu_latency;
 mod hypervisor;
+mod quiet;
 mod runtime;
 mod services;
 

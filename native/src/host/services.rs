@@ -1,14 +1,16 @@
-//! The host's services for one role: the disk server and CPU tuning.
+//! The host's services for one role: the disk server, CPU tuning and the return of unused memory.
 
 use std::time::Instant;
 
 use super::cpu_latency::CpuLatency;
 use super::hypervisor::HostedVm;
-use crate::disk::{DiskServer, ServedRole};
+use super::quiet::{QuietDetector, cpu_time};
+use crate::disk::{DiskServer, ServedRole, free_unused_buffers};
 use crate::role::RoleServices;
 use crate::spec::Spec;
 use crate::sys::affinity::CpuIsolation;
 use crate::sys::helpers;
+use crate::sys::private_memory::trim_heap;
 
 /// The threads of a pause contend for the locks of QEMU's address space.
 const HELPERS_MAX: usize = 3;
@@ -20,6 +22,7 @@ pub struct HostServices {
     is_primary: bool,
     isolation: Option<CpuIsolation>,
     latency: CpuLatency,
+    quiet: QuietDetector,
 }
 
 impl HostServices {
@@ -30,6 +33,7 @@ impl HostServices {
             latency: CpuLatency::new(spec.limits.wake_latency_us, Instant::now()),
             is_primary: matches!(role, ServedRole::Primary),
             isolation: None,
+            quiet: QuietDetector::new(Instant::now(), cpu_time()),
             disk_server: guest.disks().start_server(&spec.runtime_dir, role),
         }
     }
@@ -43,6 +47,14 @@ impl<G: HostedVm> RoleServices<G> for HostServices {
             Some(true) if self.is_primary => self.isolation = separate_cpus(spec, guest),
             Some(_) => self.isolation = None,
             None => {}
+        }
+    }
+
+    fn release_memory_if_quiet(&mut self, release_buffers: impl FnOnce()) {
+        if self.quiet.has_ended(Instant::now(), cpu_time) {
+            release_buffers();
+            free_unused_buffers();
+            trim_heap();
         }
     }
 

@@ -51,6 +51,12 @@ impl OutputBuffer {
         self.sealed.set_capacity(most);
     }
 
+    /// Returns the memory that the buffered packets do not use.
+    pub fn release_unused(&mut self) {
+        self.open.release_unused();
+        self.sealed.release_unused();
+    }
+
     /// Adds a packet to the current epoch. The caller must check [`Self::is_full`] first.
     pub fn push(&mut self, packet: &[u8]) {
         debug_assert!(!self.is_full(), "the output buffer is full");

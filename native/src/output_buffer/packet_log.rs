@@ -1,5 +1,7 @@
 //! An ordered list of packets in one reusable buffer.
 
+use crate::sys::private_memory::release_spare;
+
 /// Minimum size accounted per packet, equal to Ethernet's minimum frame. It makes a byte limit also bound the packet
 /// count.
 const PACKET_MIN_BYTES: usize = 64;
@@ -30,6 +32,12 @@ impl PacketLog {
         }
         fit(&mut self.bytes, bytes);
         fit(&mut self.ends, bytes.div_ceil(PACKET_MIN_BYTES));
+    }
+
+    /// Returns the memory that the packets do not use, and keeps the allocation.
+    pub fn release_unused(&mut self) {
+        release_spare(&mut self.bytes);
+        release_spare(&mut self.ends);
     }
 
     /// Adds a packet at the end.

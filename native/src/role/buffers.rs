@@ -1,5 +1,5 @@
-//! The preallocated buffers of both roles. Allocation takes 100 ms or more on a busy host, so it is done in advance. The
-//! secondary also allocates the primary's buffers, because a promoted guest's output would not be read meanwhile.
+//! The buffers of both roles. They are mapped in advance, and take memory only when they are used. The secondary also maps the
+//! primary's buffers, so that a promotion cannot fail for lack of them.
 
 use std::io;
 
@@ -88,7 +88,6 @@ impl SecondaryBuffers {
         } = measures;
         let limit = limits::default_staging_bytes(pages as u64);
         let mut assembly = Assembler::new(pages as u64, limit).with_disks(disk_bytes);
-        // Detect a memory shortage now instead of during a checkpoint.
         assembly
             .reserve(sizes.assembly_bytes.min(limit))
             .map_err(io::Error::other)?;

@@ -81,11 +81,15 @@ pub trait Runtime: Ports + Sized + 'static {
     fn drop_in_background(&self, value: impl Send + 'static);
 }
 
-/// The host's services for the VM `V`: the disk server and CPU tuning.
+/// The host's services for the VM `V`: the disk server, CPU tuning and the return of unused memory.
 pub trait RoleServices<V> {
     /// Adapts the host's CPUs to the rate of `commits`, the total number of checkpoints and matched packets. Call this in every
     /// iteration.
     fn tune_cpus(&mut self, spec: &Spec, guest: &V, commits: u64);
+
+    /// Returns unused memory to the kernel after a period with little work. `release_buffers` does that for the role's own buffers.
+    /// Call this in every iteration.
+    fn release_memory_if_quiet(&mut self, release_buffers: impl FnOnce());
 
     /// Opens the disk replicas if a client of the disk server waits for them. Drops the request unless the replica
     /// `is_complete`.

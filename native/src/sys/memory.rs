@@ -1,4 +1,4 @@
-//! Shared memory and prefaulted buffers.
+//! Shared memory.
 //!
 //! Guest RAM is a memfd that the engine creates and QEMU inherits. It has no file system name that other processes could
 //! open. The kernel frees it when both processes have exited.
@@ -12,7 +12,7 @@ use std::ptr::NonNull;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustix::fs::{FallocateFlags, MemfdFlags};
-use rustix::mm::{MapFlags, MremapFlags, ProtFlags};
+use rustix::mm::{MapFlags, ProtFlags};
 
 use crate::limits::PAGE_BYTES;
 
@@ -369,73 +369,6 @@ impl Drop for SharedMapping {
             return;
         }
         // SAFETY: start and length are those of our own mmap; nothing was borrowed from it.
-        let _ = unsafe { rustix::mm::munmap(self.start.as_ptr().cast(), self.bytes) };
-    }
-}
-
-/// A private buffer that is populated at creation, so writes to it never fault.
-#[derive(Debug)]
-pub struct PrefaultedBuffer {
-    start: NonNull<u8>,
-    bytes: usize,
-}
-
-// SAFETY: exclusively owned memory, reachable only through &self and &mut self.
-unsafe impl Send for PrefaultedBuffer {}
-// SAFETY: a shared reference only reads.
-unsafe impl Sync for PrefaultedBuffer {}
-
-impl PrefaultedBuffer {
-    /// Allocates and touches `bytes` bytes.
-    ///
-    /// # Errors
-    /// The error from mmap(2).
-    pub fn new(bytes: usize) -> io::Result<Self> {
-        // SAFETY: a new private mapping at an address of the kernel's choice.
-        let start = unsafe {
-            rustix::mm::mmap_anonymous(
-                std::ptr::null_mut(),
-                bytes,
-                ProtFlags::READ | ProtFlags::WRITE,
-                MapFlags::PRIVATE | MapFlags::POPULATE,
-            )
-        }?;
-        let start = NonNull::new(start.cast::<u8>()).ok_or(io::ErrorKind::InvalidData)?;
-        Ok(Self { start, bytes })
-    }
-
-    /// Changes the length to `bytes` and keeps the contents that fit. A new part takes memory only where it is written.
-    ///
-    /// # Errors
-    /// The error from mremap(2). The buffer is then unchanged.
-    pub fn resize_lazily(&mut self, bytes: usize) -> io::Result<()> {
-        let (old, flags) = (self.start.as_ptr().cast(), MremapFlags::MAYMOVE);
-        // SAFETY: start and length are those of our own mapping, and &mut self excludes any borrow of it.
-        let start = unsafe { rustix::mm::mremap(old, self.bytes, bytes, flags) }?;
-        self.start = NonNull::new(start.cast::<u8>()).ok_or(io::ErrorKind::InvalidData)?;
-        self.bytes = bytes;
-        Ok(())
-    }
-}
-
-impl std::ops::Deref for PrefaultedBuffer {
-    type Target = [u8];
-    fn deref(&self) -> &[u8] {
-        // SAFETY: start..start+bytes is mapped, initialised (zero pages) and borrowed with self.
-        unsafe { std::slice::from_raw_parts(self.start.as_ptr(), self.bytes) }
-    }
-}
-
-impl std::ops::DerefMut for PrefaultedBuffer {
-    fn deref_mut(&mut self) -> &mut [u8] {
-        // SAFETY: as in deref, and &mut self makes the borrow exclusive.
-        unsafe { std::slice::from_raw_parts_mut(self.start.as_ptr(), self.bytes) }
-    }
-}
-
-impl Drop for PrefaultedBuffer {
-    fn drop(&mut self) {
-        // SAFETY: start and length are those of our own mmap.
         let _ = unsafe { rustix::mm::munmap(self.start.as_ptr().cast(), self.bytes) };
     }
 }

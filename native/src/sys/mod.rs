@@ -21,6 +21,7 @@ pub mod namespace;
 #[cfg(test)]
 pub mod page_cache;
 pub mod pagemap;
+pub mod private_memory;
 pub mod process;
 pub mod send_queue;
 pub mod smc;

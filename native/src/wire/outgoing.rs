@@ -7,6 +7,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::limits::{OUTGOING_COMPACT_MIN_BYTES, OUTGOING_RETAINED_BYTES, SEGMENTS_PER_WRITE};
+use crate::sys::private_memory::release_spare;
 
 /// Whether everything has been written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -97,6 +98,11 @@ impl Outgoing {
         self.first = 0;
         self.first_written = 0;
         self.pending_bytes = 0;
+    }
+
+    /// Returns the memory that the queued frames do not use.
+    pub fn release_unused(&mut self) {
+        release_spare(&mut self.head);
     }
 
     /// Reserves capacity for `head_bytes` more bytes and `segments` more segments.

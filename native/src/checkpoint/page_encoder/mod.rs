@@ -105,6 +105,11 @@ impl PageEncoder {
         self.cache.store_device_state(staging.device_state());
     }
 
+    /// See [`DeltaCache::release_unused`].
+    pub fn release_unused(&mut self) {
+        self.cache.release_unused();
+    }
+
     /// Forgets all bases.
     pub fn forget(&mut self) {
         self.cache.forget();

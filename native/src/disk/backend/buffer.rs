@@ -5,12 +5,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::pool::Pool;
 use crate::limits::{DISK_BULK_MIN_BYTES, DISK_HOLD_BYTES, PAGE_BYTES};
-use crate::sys::memory::PrefaultedBuffer;
+use crate::sys::private_memory::PrivateBuffer;
 
 /// An engine serves one guest, so pooled memory never holds another guest's data.
-static POOL: Mutex<Pool<PrefaultedBuffer>> = Mutex::new(Pool::new(DISK_HOLD_BYTES));
+static POOL: Mutex<Pool<PrivateBuffer>> = Mutex::new(Pool::new(DISK_HOLD_BYTES));
 
-fn pool() -> MutexGuard<'static, Pool<PrefaultedBuffer>> {
+fn pool() -> MutexGuard<'static, Pool<PrivateBuffer>> {
     POOL.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -25,7 +25,7 @@ pub struct Buffer {
     /// Used unless `pooled` is set.
     heap: Vec<u8>,
     /// A mapping of its own. The allocator would keep freed memory for the thread that allocated it.
-    pooled: Option<PrefaultedBuffer>,
+    pooled: Option<PrivateBuffer>,
     start: usize,
     bytes: usize,
 }
@@ -42,14 +42,14 @@ impl Buffer {
         }
     }
 
-    /// Allocates `bytes` bytes with unspecified contents, for a guest's write or for the window. Large buffers reuse memory.
+    /// Allocates `bytes` bytes with unspecified contents, for a guest's write, a resync or the window. Large buffers reuse memory.
     pub fn for_write(bytes: usize) -> Self {
         if bytes < DISK_BULK_MIN_BYTES {
             return Self::new(bytes);
         }
         let mapped_bytes = bytes.next_multiple_of(PAGE_BYTES);
         let reused = pool().take(mapped_bytes);
-        match reused.map_or_else(|| PrefaultedBuffer::new(mapped_bytes), Ok) {
+        match reused.map_or_else(|| PrivateBuffer::prefaulted(mapped_bytes), Ok) {
             Ok(memory) => Self {
                 heap: Vec::new(),
                 pooled: Some(memory),

@@ -50,7 +50,8 @@ pub fn read_sparse(
         let most = (budget_bytes - cost_bytes).min(COPY_PIECE_BYTES);
         let end = data_end.clamp(at + 1, at + most);
         let end = end.next_multiple_of(chunk_bytes).min(range.end);
-        let mut buffer = Buffer::new(usize::try_from(end - at).expect("a chunk fits in memory"));
+        let mut buffer =
+            Buffer::for_write(usize::try_from(end - at).expect("a chunk fits in memory"));
         read(at, &mut buffer)?;
         extents.extend(sparse_extents(at, &Bytes::from_owner(buffer)));
         (at, cost_bytes) = (end, cost_bytes + (end - at));

@@ -22,7 +22,7 @@ use numa::Placement;
 
 /// The available memory is checked again after each step, because other instances may be starting too.
 const STEP_BYTES: usize = 64 << 20;
-/// Memory for QEMU and the engine's buffers.
+/// Memory for QEMU and for the engine's buffers at their initial capacity, although an idle guest uses little of it.
 const PROCESS_BYTES: u64 = 128 << 20;
 /// The memory that no buffer may take. It covers the growth steps of several engines that ask at the same time.
 const RESERVE_BYTES: u64 = 32 << 20;
@@ -109,17 +109,21 @@ pub(super) fn allocate(
     spec: &Spec,
 ) -> Result<MemoryFile, AllocationError> {
     let _victim = matches!(purpose, Use::Replica | Use::ColdStart).then(OomVictim::volunteer);
-    let spare = match purpose {
+    let spare = spare_bytes(bytes as u64, purpose);
+    let available = || (purpose != Use::ColdStart).then(|| available::read(Path::new("/")))?;
+    let numa = spec.machine.host_tuning.numa.as_ref();
+    allocate_within(name, bytes, spare, numa, spec.shared_dir(), available)
+}
+
+/// The memory that must remain available beside `bytes` of guest RAM.
+fn spare_bytes(bytes: u64, purpose: Use) -> u64 {
+    match purpose {
         Use::Replica | Use::Follower => {
-            let bytes = bytes as u64;
             PROCESS_BYTES
                 + (bytes / OVERHEAD_SHARE).min(CACHES_MAX_BYTES + bytes / PAGE_TABLE_SHARE)
         }
         Use::ColdStart | Use::Standby => 0,
-    };
-    let available = || (purpose != Use::ColdStart).then(|| available::read(Path::new("/")))?;
-    let numa = spec.machine.host_tuning.numa.as_ref();
-    allocate_within(name, bytes, spare, numa, spec.shared_dir(), available)
+    }
 }
 
 /// Fails as soon as the unallocated rest and `spare` exceed the `available` memory.

@@ -1,6 +1,7 @@
 use std::os::fd::AsFd;
 
 use super::*;
+use crate::limits::{PAGE_BYTES, Sizes};
 
 const MIB: u64 = 1 << 20;
 const MEMINFO: (&str, &str) = ("proc/meminfo", "MemAvailable:  4000 kB\nSwapFree:  0 kB\n");
@@ -31,6 +32,22 @@ fn allocate_with(available_mib: &[u64]) -> Result<MemoryFile, AllocationError> {
             cgroup: None,
         })
     })
+}
+
+#[test]
+fn the_check_at_the_start_covers_the_buffers_at_their_capacity() {
+    // The working set has at least this size.
+    const WORKING_SET_BYTES: usize = 16 << 20;
+    assert_eq!(spare_bytes(1000 * MIB, Use::Replica), (128 + 25) * MIB);
+    for ram_mib in [128, 1024, 65_536] {
+        let sizes = Sizes::FULL.for_guest(ram_mib << 8);
+        let buffers = (sizes.staging_pages + sizes.delta_cache_pages) * PAGE_BYTES
+            + sizes.device_state_bytes
+            + sizes.assembly_bytes
+            + WORKING_SET_BYTES;
+        let spare = spare_bytes(ram_mib as u64 * MIB, Use::Replica);
+        assert!(spare >= buffers as u64 + RESERVE_BYTES, "{ram_mib} MiB");
+    }
 }
 
 #[test]

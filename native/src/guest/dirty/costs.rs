@@ -45,6 +45,8 @@ pub(super) struct Costs {
     /// The start of the last collection, and the guest's waits for the handler since then.
     collected_at: Instant,
     waited: Duration,
+    /// The time between the last two collections.
+    interval: Duration,
     /// The factor by which such waits have lowered the write rate. A guest that mostly waits would otherwise look cold.
     speed_up: f64,
     #[cfg(test)]
@@ -60,6 +62,7 @@ impl Costs {
             transition: Estimate::default(),
             collected_at: now,
             waited: Duration::ZERO,
+            interval: Duration::ZERO,
             speed_up: 1.0,
             #[cfg(test)]
             fixed: None,
@@ -80,9 +83,15 @@ impl Costs {
     /// Records a collection. Returns its cost for one hot region, in nanoseconds.
     pub(super) fn record_collection(&mut self, now: Instant, is_paused: bool) -> u64 {
         let elapsed = now - std::mem::replace(&mut self.collected_at, now);
+        self.interval = elapsed;
         let ran = elapsed.saturating_sub(std::mem::take(&mut self.waited));
         self.speed_up = elapsed.div_duration_f64(ran).min(SPEED_UP_MAX);
         nanoseconds(self.scan * if is_paused { PAUSE_WEIGHT } else { 1 })
+    }
+
+    /// The time between the last two collections, or since the last one if that is longer.
+    pub(super) fn collection_interval(&self, now: Instant) -> Duration {
+        (self.interval).max(now.saturating_duration_since(self.collected_at))
     }
 
     /// The handler's time for one fault.
@@ -123,6 +132,15 @@ fn nanoseconds(time: Duration) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn collection_interval_grows_when_the_collections_stop() {
+        let (start, ms) = (Instant::now(), Duration::from_millis);
+        let mut costs = Costs::new(Duration::ZERO, start);
+        costs.record_collection(start + ms(10), false);
+        let found = [11, 110].map(|at| costs.collection_interval(start + ms(at)));
+        assert_eq!(found, [ms(10), ms(100)]);
+    }
 
     #[test]
     fn estimate_ignores_outliers_and_follows_a_slow_host() {

@@ -15,8 +15,11 @@ use crate::support::wake::Wake;
 
 /// Cooling chunks may use at most 1/N of a CPU.
 const COOLING_SHARE: u32 = 4;
-/// Retry delay if no chunk is idle.
-const IDLE_RETRY: Duration = Duration::from_millis(50);
+/// If no chunk is idle, the next attempt follows after this many collections. A chunk needs many more to become idle.
+const IDLE_RETRY_COLLECTIONS: u32 = 10;
+/// The bounds of that delay.
+const IDLE_RETRY_MIN: Duration = Duration::from_millis(50);
+const IDLE_RETRY_MAX: Duration = Duration::from_secs(1);
 /// Retry delay if a capture prevents cooling. Most captures are shorter.
 const AFTER_CAPTURE: Duration = Duration::from_millis(2);
 
@@ -79,7 +82,9 @@ fn run(ram_lock: &RamLock, faults: &OwnedFd, stop: &Wake) {
         }
         let rest = match ram_lock.cool() {
             Cooled::Some => began.elapsed() * (COOLING_SHARE - 1),
-            Cooled::Nothing => IDLE_RETRY,
+            Cooled::Nothing => (ram_lock.lock().collection_interval(began)
+                * IDLE_RETRY_COLLECTIONS)
+                .clamp(IDLE_RETRY_MIN, IDLE_RETRY_MAX),
             Cooled::NotNow => AFTER_CAPTURE,
         };
         next_cooling = Instant::now() + rest;

@@ -275,6 +275,16 @@ impl Tracker {
         }
     }
 
+    /// Returns the memory that the working set has needed earlier.
+    pub fn release_unused(&mut self) {
+        if let Some(tables) = self.page_tables() {
+            tables.release_unused();
+        }
+        if let Self::KvmLog(tracker) = self {
+            tracker.release_unused();
+        }
+    }
+
     /// Prepares a checkpoint pause, so that any waiting happens before the guest stops.
     pub fn begin_pause(&mut self) {
         if let Some(tables) = self.page_tables() {

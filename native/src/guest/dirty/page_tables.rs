@@ -221,6 +221,11 @@ impl PageTables {
         self.ram_lock.lock().take_write_faults()
     }
 
+    /// See [`super::Tracker::release_unused`].
+    pub(super) fn release_unused(&self) {
+        self.ram_lock.lock().release_unused();
+    }
+
     /// See [`super::Tracker::counts`].
     pub(super) fn counts(&self) -> Counts {
         self.ram_lock.lock().counts()

@@ -36,7 +36,8 @@ use super::write_faults::WriteFaults;
 use super::{Purpose, TrackerError};
 use crate::limits::{PAGE_BYTES, REARMED_AT_ONCE_PAGES};
 use crate::support::page_set::PageSet;
-use crate::sys::memory::{PrefaultedBuffer, SharedMapping};
+use crate::sys::memory::SharedMapping;
+use crate::sys::private_memory::PrivateBuffer;
 use crate::sys::userfault::Userfault;
 
 /// Tracking state shared by the collecting thread and the fault handler.
@@ -53,7 +54,7 @@ pub(super) struct TrackedRam {
     costs: Costs,
     sweeps: Sweeps,
     dirty: PageSet,
-    before: PrefaultedBuffer,
+    before: PrivateBuffer,
     /// The result of the last scan of the hot chunks.
     scanned: PageSet,
     protect_calls: u64,
@@ -134,7 +135,7 @@ impl TrackedRam {
                 .map(|it| WorkingSet::new(pages, it))
                 .transpose())
             .map_err(TrackerError::call("allocating the working set"))?,
-            before: PrefaultedBuffer::new(CHUNK_PAGES * PAGE_BYTES)
+            before: PrivateBuffer::prefaulted(CHUNK_PAGES * PAGE_BYTES)
                 .map_err(TrackerError::call("mmap"))?,
             scanned: PageSet::new(pages),
             ram: parts.ram,
@@ -187,6 +188,18 @@ impl TrackedRam {
 
     pub(super) fn take_write_faults(&mut self) -> WriteFaults {
         WriteFaults::take(&mut self.write_faults, self.costs.fault())
+    }
+
+    /// Returns the unused memory of the working set.
+    pub(super) fn release_unused(&mut self) {
+        if let Some(working_set) = &mut self.working_set {
+            working_set.release_unused();
+        }
+    }
+
+    /// The current interval between two collections.
+    pub(super) fn collection_interval(&self, now: Instant) -> Duration {
+        self.costs.collection_interval(now)
     }
 
     /// Ages the working set.

@@ -21,7 +21,8 @@ use std::ops::Range;
 
 use crate::limits::PAGE_BYTES;
 use crate::support::page_set::PageSet;
-use crate::sys::memory::{PrefaultedBuffer, SharedMapping};
+use crate::sys::memory::SharedMapping;
+use crate::sys::private_memory::PrivateBuffer;
 
 /// The set holds one page for this many pages of guest RAM. That includes the guest's page tables, which KVM reports as written
 /// at every walk.
@@ -62,8 +63,8 @@ pub(super) struct WorkingSet {
     slot_of: Vec<u16>,
     slots: Box<[Slot]>,
     free: Vec<u16>,
-    /// One page for each slot.
-    references: PrefaultedBuffer,
+    /// One page for each slot. It takes memory from its first use.
+    references: PrivateBuffer,
     /// Pages written in the current and in the previous period of at most [`IDLE_CHECKPOINTS`].
     recent: [PageSet; 2],
     checkpoints: u64,
@@ -77,7 +78,7 @@ impl WorkingSet {
             slot_of: vec![0; pages],
             slots: vec![Slot::default(); capacity.into()].into_boxed_slice(),
             free: (0..capacity).rev().collect(),
-            references: PrefaultedBuffer::new(usize::from(capacity) * PAGE_BYTES)?,
+            references: PrivateBuffer::lazy(usize::from(capacity) * PAGE_BYTES)?,
             recent: [PageSet::new(pages), PageSet::new(pages)],
             checkpoints: 0,
         })
@@ -90,6 +91,16 @@ impl WorkingSet {
         self.free.clear();
         let capacity = u16::try_from(self.slots.len()).expect("the capacity is a u16");
         self.free.extend((0..capacity).rev());
+    }
+
+    /// Returns the memory of the free slots.
+    pub(super) fn release_unused(&mut self) {
+        // The lowest slots are used first.
+        self.free.sort_unstable_by(|one, other| other.cmp(one));
+        for run in self.free.chunk_by(|high, low| *high == low + 1) {
+            let end = usize::from(run[0]) + 1;
+            self.references.release(end - run.len()..end);
+        }
     }
 
     /// The number of members.
@@ -204,5 +215,42 @@ impl WorkingSet {
     fn is_idle(&self, page: usize) -> bool {
         let slot = self.slots[usize::from(self.slot_of[page])];
         self.checkpoints >= slot.idle_at
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sys::memory::MemoryFile;
+    use crate::sys::private_memory::resident_pages;
+
+    #[test]
+    fn only_the_members_keep_their_reference_copies() {
+        const PAGES: usize = 16;
+        let file = MemoryFile::create("ram", PAGES * PAGE_BYTES).expect("memfd");
+        let mut ram = SharedMapping::new(&file).expect("map");
+        let mut set = WorkingSet::new(PAGES, 32).expect("working set");
+        let mut pages = PageSet::new(PAGES);
+        for _ in 0..2 {
+            pages.fill();
+            set.admit(&mut pages);
+        }
+        set.captured(0, &vec![0; PAGES * PAGE_BYTES]);
+        assert_eq!(resident_pages(&set.references), PAGES);
+
+        // Only two pages change, so the others leave the set.
+        (0..IDLE_CHECKPOINTS).for_each(|_| set.tick());
+        for page in [3, 9] {
+            ram.copy_in(page * PAGE_BYTES, &[7; PAGE_BYTES]);
+        }
+        set.compare(&ram, &mut pages);
+        for page in [3, 9] {
+            set.captured(page * PAGE_BYTES, &[7; PAGE_BYTES]);
+        }
+        set.release_unused();
+        assert_eq!((set.count(), resident_pages(&set.references)), (2, 2));
+        pages.clear();
+        set.compare(&ram, &mut pages);
+        assert!(pages.is_empty());
     }
 }

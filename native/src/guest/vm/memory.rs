@@ -151,4 +151,7 @@ pub trait Memory {
     fn take_write_faults(&mut self) -> WriteFaults {
         WriteFaults::default()
     }
+
+    /// Returns the unused memory of dirty-page tracking to the kernel.
+    fn release_unused(&mut self) {}
 }

@@ -7,7 +7,7 @@ use super::switchover::forwarding::forward;
 use super::{Engine, Failure, Fatal, Mode, Next, Ports, Primary};
 use crate::control::{DemoteOutcome, State};
 use crate::disk::{ServedRole, Storage};
-use crate::guest::RunControl;
+use crate::guest::{Memory, RunControl};
 use crate::limits::FORWARD_TIMEOUT;
 use crate::role::{Interests, Ready, RoleServices, Runtime};
 use crate::wire::ControlKind;
@@ -396,6 +396,16 @@ impl<P: Runtime> Primary<P> {
             }
             let commits = engine.statistics.checkpoints() + self.comparison.matched_packets();
             services.tune_cpus(&engine.spec, &self.guest.vm, commits);
+            services.release_memory_if_quiet(|| self.release_unused());
+        }
+    }
+
+    fn release_unused(&mut self) {
+        self.guest.vm.release_unused();
+        self.output.release_unused();
+        self.capture.release_unused();
+        if let Some(link) = self.peer.sender() {
+            link.outgoing.release_unused();
         }
     }
 

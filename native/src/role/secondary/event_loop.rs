@@ -196,6 +196,7 @@ impl<P: Runtime> Secondary<P> {
             }
             let commits = secondary.replica.epoch + secondary.comparison.matched_packets();
             services.tune_cpus(&engine.spec, &secondary.guest, commits);
+            services.release_memory_if_quiet(|| secondary.assembly.release_unused());
         }
     }
 

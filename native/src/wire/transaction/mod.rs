@@ -27,6 +27,7 @@ use super::tally::{Tally, Totals};
 use super::transaction_header::TransactionHeader;
 use crate::disk::Writes;
 use crate::support::fault::{Fault, is_injected};
+use crate::sys::private_memory::release_spare;
 
 pub use complete::{Acknowledgement, Committed, CompleteTransaction, DeviceState};
 pub use violation::Violation;
@@ -124,7 +125,7 @@ impl Assembler {
         self.disks.copy_from_slice(disks);
     }
 
-    /// Allocates, prefaults and retains memory for transactions of up to `bytes`.
+    /// Allocates and retains a buffer for transactions of up to `bytes`. It takes memory only where it is written.
     ///
     /// # Errors
     /// [`Violation::NoMemory`] if the allocation fails. [`Violation::TooLarge`] if `bytes` exceeds the limit.
@@ -137,9 +138,6 @@ impl Assembler {
             "cannot reserve memory while a transaction is staged"
         );
         self.grow(bytes)?;
-        self.staged.resize(bytes, 0);
-        self.resident_bytes = self.resident_bytes.max(bytes);
-        self.staged.clear();
         self.retained_bytes = self.retained_bytes.max(bytes);
         Ok(())
     }
@@ -174,14 +172,19 @@ impl Assembler {
         self.phase = Phase::Unready;
     }
 
-    /// Like [`Self::abandon`], and frees the memory beyond the reserve.
+    /// Like [`Self::abandon`], and frees the memory.
     ///
     /// # Panics
     /// If a complete transaction has not been applied and reset.
     pub fn free(&mut self) {
         self.abandon();
-        self.peak_bytes = 0;
-        self.drop_staged();
+        self.release_unused();
+    }
+
+    /// Returns the memory that earlier transactions have taken. A staged transaction stays.
+    pub fn release_unused(&mut self) {
+        release_spare(&mut self.staged);
+        (self.peak_bytes, self.resident_bytes) = (0, 0);
     }
 
     /// The memory that the buffers take.

@@ -189,6 +189,11 @@ impl KvmLog {
         self.working_set.captured(offset, content);
     }
 
+    /// Returns the unused memory of the working set.
+    pub(super) fn release_unused(&mut self) {
+        self.working_set.release_unused();
+    }
+
     /// Ages the working set.
     pub(super) fn count_checkpoint(&mut self) {
         self.working_set.tick();

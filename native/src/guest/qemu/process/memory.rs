@@ -88,6 +88,12 @@ impl Memory for Guest {
         (self.tracker.as_mut()).map_or_else(WriteFaults::default, Tracker::take_write_faults)
     }
 
+    fn release_unused(&mut self) {
+        if let Some(tracker) = &mut self.tracker {
+            tracker.release_unused();
+        }
+    }
+
     fn compared_pages(&self) -> usize {
         (self.tracker_counts()).map_or_else(|| self.pages(), Counts::cost_in_comparisons)
     }

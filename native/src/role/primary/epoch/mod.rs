@@ -16,7 +16,7 @@ mod send;
 mod spare_memory;
 
 use std::ops::Range;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use self::disk_reads::DiskReads;
 use self::disk_writes::EarlyWrites;
@@ -27,7 +27,9 @@ use self::spare_memory::SpareMemory;
 use super::{
     Comparison, Engine, Execution, IdleDetector, Ingress, OutputCommit, Peer, Ports, Scrub,
 };
-use crate::checkpoint::{Compression, EncodingSelector, LinkRate, PageEncoder, Staging};
+use crate::checkpoint::{
+    Compression, EncodingSelector, LinkRate, PageEncoder, Staging, StagingSize,
+};
 use crate::guest::{GuestError, Memory, Vm};
 use crate::role::buffers::CaptureBuffers;
 use crate::role::growth::Growth;
@@ -59,9 +61,7 @@ pub struct Capture {
     encoder: PageEncoder,
     disk_reads: DiskReads,
     early_writes: EarlyWrites,
-    staging_memory: SpareMemory,
-    /// When a checkpoint last needed more than the staging area's initial size.
-    staging_wanted_at: Instant,
+    staging_size: StagingSize,
     digest_memory: SpareMemory,
     queue_growth: Growth,
     costs: EncodingCosts,
@@ -83,8 +83,7 @@ impl Capture {
             encoder: PageEncoder::new(engine.sizes, pages, buffers.delta_cache, workers),
             disk_reads: DiskReads::default(),
             early_writes: EarlyWrites::default(),
-            staging_memory: SpareMemory::default(),
-            staging_wanted_at: engine.now(),
+            staging_size: StagingSize::new(engine.sizes, engine.now()),
             digest_memory: SpareMemory::default(),
             queue_growth: Growth::new(engine.sizes.growth_step_bytes),
             costs: EncodingCosts::new(engine.tuning.compression),

@@ -3,11 +3,12 @@
 use std::time::Instant;
 
 use super::Capture;
-use crate::limits::{MEMORY_ANSWER_LIFETIME, PAGE_BYTES};
+use crate::checkpoint::StagingRequest;
+use crate::limits::MEMORY_ANSWER_LIFETIME;
 use crate::role::growth::Growth;
 use crate::role::primary::{Engine, Peer, Ports};
 
-/// The room for the overshoot of an epoch, as a multiple of the staging area's initial size.
+/// The room for the overshoot of an epoch, as a multiple of the staging area's initial capacity.
 const OVERSHOOT_FACTOR: usize = 3;
 
 /// The growth steps of the send queue that need no spare memory. They hold the copy of a staging area that has not grown.
@@ -41,28 +42,24 @@ pub(super) fn may_queue<P: Ports>(growth: &mut Growth, engine: &Engine<P>, peer:
 }
 
 impl Capture {
-    /// Makes room for three times the expected checkpoint, up to `epoch_mib` and its overshoot. A guest that has become quiet
-    /// returns that room, because even its boot enlarges the staging area.
+    /// Makes room for three times the expected checkpoint, up to `epoch_mib` and its overshoot.
     pub(super) fn resize_staging<P: Ports>(&mut self, engine: &Engine<P>) {
-        let step = engine.sizes.staging_pages;
         let limit = usize::try_from(engine.spec.epoch_bounds().pages).unwrap_or(0);
-        let wanted = (limit + OVERSHOOT_FACTOR * step).min(self.pending.capacity());
-        let wanted = wanted.min((3 * self.expected_pages()).next_power_of_two());
-        if wanted > step {
-            self.staging_wanted_at = engine.now();
-        } else if self.staging.pages() > step
-            && engine.now() >= self.staging_wanted_at + engine.sizes.staging_kept
-            && let Err(error) = self.staging.shrink(step)
-        {
-            tracing::debug!(%error, "failed to shrink the staging area");
+        let most = limit + OVERSHOOT_FACTOR * engine.sizes.staging_pages;
+        let wanted = (3 * self.expected_pages()).next_power_of_two();
+        let wanted = wanted.min(most).min(self.pending.capacity());
+        let has_room = |request| match request {
+            StagingRequest::Needed(bytes) => engine.ports.has_memory(bytes),
+            StagingRequest::Spare(bytes) => engine.ports.has_spare_memory(bytes),
+        };
+        let adapted = (self.staging_size).adapt(&mut self.staging, wanted, engine.now(), has_room);
+        if let Err(error) = adapted {
+            tracing::debug!(%error, "failed to resize the staging area");
         }
-        while self.staging.pages() < wanted && self.staging_memory.allows(engine, step * PAGE_BYTES)
-        {
-            // Each step uses up its answer.
-            self.staging_memory = SpareMemory::default();
-            if let Err(error) = self.staging.grow(wanted.min(self.staging.pages() + step)) {
-                return tracing::debug!(%error, "failed to enlarge the staging area");
-            }
-        }
+    }
+
+    /// Returns the memory of the delta bases that the guest no longer writes.
+    pub fn release_unused(&mut self) {
+        self.encoder.release_unused();
     }
 }

@@ -116,6 +116,10 @@ impl OutputCommit {
         self.buffer.resize(bytes);
     }
 
+    pub fn release_unused(&mut self) {
+        self.buffer.release_unused();
+    }
+
     pub fn in_flight(&self) -> Option<&InFlight> {
         self.in_flight.as_ref()
     }
