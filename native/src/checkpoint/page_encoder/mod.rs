@@ -105,9 +105,10 @@ impl PageEncoder {
         self.cache.store_device_state(staging.device_state());
     }
 
-    /// See [`DeltaCache::release_unused`].
+    /// Returns the unused memory of the delta cache and of the neighbours.
     pub fn release_unused(&mut self) {
         self.cache.release_unused();
+        self.neighbours.release_unused();
     }
 
     /// Forgets all bases.

@@ -6,6 +6,7 @@ use crate::guest::Ram;
 use crate::limits::PAGE_BYTES;
 use crate::support::fault::{Fault, is_injected};
 use crate::support::page_set::PageSet;
+use crate::sys::private_memory::release_spare;
 
 const GROUP_PAGES: usize = 64;
 /// The groups that one pause copies, in about a millisecond.
@@ -55,6 +56,13 @@ impl Neighbours {
             digests.set(page, Some(digests.compute(contents)));
         }
         self.clear();
+    }
+
+    /// Returns the memory that neither the accepted groups nor the copied pages need.
+    pub(super) fn release_unused(&mut self) {
+        let needed = self.pages.len().max(self.groups.len() * GROUP_PAGES);
+        self.contents.truncate(needed);
+        release_spare(&mut self.contents);
     }
 
     pub(super) fn clear(&mut self) {

@@ -58,7 +58,6 @@ impl Capture {
         }
     }
 
-    /// Returns the memory of the delta bases that the guest no longer writes.
     pub fn release_unused(&mut self) {
         self.encoder.release_unused();
     }
