@@ -16,13 +16,13 @@ if ! git -C "$project" cat-file -e "$commit^{commit}" 2>/dev/null; then
 fi
 
 mkdir -p "$output"
-git -C "$project" archive "$commit" | tar -x -C "$output"
+# With the times of the commit, Cargo would take the copied build of a workspace crate as current.
+git -C "$project" archive "$commit" | tar -x --touch -C "$output"
 cd "$output"
 # Cargo reuses the dependencies that both releases share.
 if [ -d "$project/native/target/release" ]; then
 	mkdir native/target
 	cp -a "$project/native/target/release" native/target/
-	(cd native && cargo clean --release --locked -p kemari-engine -p kemari-preload -p kemari-guest-clock)
 fi
 npm ci --no-audit --no-fund
 npm run build
