@@ -61,7 +61,10 @@ impl StagingSize {
             staging.release(wanted);
             staging.resize(staging.pages().min(wanted.max(initial)))?;
         }
-        while staging.resident_pages() < wanted && now >= self.refused_until {
+        // A refusal has lowered the capacity, which must return before the next burst.
+        while (staging.resident_pages() < wanted || staging.pages() < initial)
+            && now >= self.refused_until
+        {
             let resident = staging.resident_pages();
             let (request, capacity) = if resident < initial {
                 (
@@ -158,7 +161,8 @@ mod tests {
         rig.adapt(512, Duration::ZERO, true);
         assert_eq!(rig.adapt(2048, Duration::ZERO, false), (512, 512));
         assert_eq!(rig.adapt(2048, Duration::ZERO, true), (512, 512));
-        assert_eq!(rig.adapt(1, KEPT, true), (256, 512));
-        assert_eq!(rig.adapt(2048, KEPT, true), (2048, 4096));
+        assert_eq!(rig.adapt(1, KEPT, false), (256, 256));
+        assert_eq!(rig.adapt(1, KEPT * 2, true), (256, 4096));
+        assert_eq!(rig.adapt(2048, KEPT * 2, true), (2048, 4096));
     }
 }

@@ -16,12 +16,12 @@ pub(super) struct Available {
     pub(super) cgroup: Option<PathBuf>,
 }
 
-/// Reads the limits from the file system at `root`. Returns `None` if the kernel reports none.
-pub(super) fn read(root: &Path) -> Option<Available> {
+/// Reads the limits from the file system at `root`. The host lacks `claimed` further bytes. Returns `None` if the kernel reports no limit.
+pub(super) fn read(root: &Path, claimed: u64) -> Option<Available> {
     let meminfo = text(&root.join("proc/meminfo"));
     let swap = field(&meminfo, "SwapFree:").unwrap_or(0) << 10;
     let host = field(&meminfo, "MemAvailable:").map(|kib| Available {
-        bytes: (kib << 10) + swap + reclaimable_zfs_cache(root),
+        bytes: ((kib << 10) + swap + reclaimable_zfs_cache(root)).saturating_sub(claimed),
         cgroup: None,
     });
     let membership = text(&root.join("proc/self/cgroup"));
@@ -84,12 +84,12 @@ fn cgroup_limits(root: &Path, line: &str, swap: u64) -> Vec<Available> {
     Path::new(own).ancestors().filter_map(limit_of).collect()
 }
 
-fn text(path: &Path) -> String {
+pub(super) fn text(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_default()
 }
 
 /// The number that follows `name` at the start of a line.
-fn field(text: &str, name: &str) -> Option<u64> {
+pub(super) fn field(text: &str, name: &str) -> Option<u64> {
     text.lines().find_map(|line| {
         let mut words = line.split_whitespace();
         (words.next()? == name).then(|| words.next()?.parse().ok())?

@@ -4,6 +4,7 @@
 //! killer instead. The new pages count for no process, so the victim would be the largest running guest.
 
 mod available;
+mod claims;
 mod numa;
 pub(super) mod ram_lock;
 #[cfg(test)]
@@ -12,6 +13,7 @@ mod tests;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::process;
 use std::thread;
 use std::time::Duration;
 
@@ -24,6 +26,8 @@ use numa::Placement;
 const STEP_BYTES: usize = 64 << 20;
 /// Memory for QEMU and for the engine's buffers at their initial capacity, although an idle guest uses little of it.
 const PROCESS_BYTES: u64 = 128 << 20;
+/// The engine's part of that memory.
+const ENGINE_BYTES: u64 = 64 << 20;
 /// The memory that no buffer may take. It covers the growth steps of several engines that ask at the same time.
 const RESERVE_BYTES: u64 = 32 << 20;
 /// The overhead that grows with guest RAM, as a fraction (1/N) of it: page tables, the delta cache and the working set.
@@ -97,7 +101,7 @@ pub fn has_memory(bytes: usize) -> bool {
 
 /// The unused disk buffers only save time, so they give way to any other buffer.
 fn is_available(bytes: u64) -> bool {
-    let has_room = || available::read(Path::new("/")).is_none_or(|found| found.bytes >= bytes);
+    let has_room = || available::read(Path::new("/"), 0).is_none_or(|found| found.bytes >= bytes);
     has_room() || (crate::disk::free_unused_buffers() && has_room())
 }
 
@@ -110,9 +114,22 @@ pub(super) fn allocate(
 ) -> Result<MemoryFile, AllocationError> {
     let _victim = matches!(purpose, Use::Replica | Use::ColdStart).then(OomVictim::volunteer);
     let spare = spare_bytes(bytes as u64, purpose);
-    let available = || (purpose != Use::ColdStart).then(|| available::read(Path::new("/")))?;
+    let root = Path::new("/");
+    if purpose == Use::Replica {
+        let claim = claimed_bytes(bytes as u64);
+        if let Err(error) = claims::record(&spec.runtime_dir, process::id(), claim) {
+            tracing::warn!(%error, "failed to record the size of the buffers; a later start can take their memory");
+        }
+    }
+    let claimed = || claims::unused(root, spec.shared_dir(), process::id());
+    let available = || (purpose != Use::ColdStart).then(|| available::read(root, claimed()))?;
     let numa = spec.machine.host_tuning.numa.as_ref();
     allocate_within(name, bytes, spare, numa, spec.shared_dir(), available)
+}
+
+/// The private memory of a busy engine with `bytes` of guest RAM.
+fn claimed_bytes(bytes: u64) -> u64 {
+    ENGINE_BYTES + (bytes / OVERHEAD_SHARE).min(CACHES_MAX_BYTES)
 }
 
 /// The memory that must remain available beside `bytes` of guest RAM.

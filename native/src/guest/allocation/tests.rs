@@ -18,7 +18,7 @@ fn root_with(files: &[(&str, &str)]) -> tempfile::TempDir {
 }
 
 fn limits(files: &[(&str, &str)]) -> Option<(u64, Option<PathBuf>)> {
-    available::read(root_with(files).path()).map(|found| (found.bytes, found.cgroup))
+    available::read(root_with(files).path(), 0).map(|found| (found.bytes, found.cgroup))
 }
 
 /// Allocates 128 MiB with 8 MiB to spare. Each check sees the next value, and the last value repeats.
@@ -32,6 +32,30 @@ fn allocate_with(available_mib: &[u64]) -> Result<MemoryFile, AllocationError> {
             cgroup: None,
         })
     })
+}
+
+#[test]
+fn a_start_leaves_the_unused_buffers_of_other_engines_free() {
+    let status = |name: &str, mib: u64| format!("Name:\t{name}\nRssAnon:\t  {} kB\n", mib << 10);
+    let root = root_with(&[
+        ("proc/meminfo", "MemAvailable:  102400 kB\n"),
+        ("proc/1/status", &status("kemari-engine", 14)),
+        ("proc/2/status", &status("kemari-engine", 14)),
+        ("proc/3/status", &status("kemari-engine", 90)),
+        ("proc/4/status", &status("bash", 1)),
+        ("run/damaged/buffer-claim", "2"),
+        ("run/.smart.json", ""),
+    ]);
+    let shared_dir = root.path().join("run");
+    // This engine, an idle one, a busy one, a reused process ID and an engine that has ended.
+    for pid in 1..=5 {
+        let runtime_dir = shared_dir.join(format!("vm{pid}"));
+        fs::create_dir(&runtime_dir).expect("mkdir");
+        claims::record(&runtime_dir, pid, 64 * MIB).expect("record");
+    }
+    let claimed = claims::unused(root.path(), &shared_dir, 1);
+    let available = available::read(root.path(), claimed).expect("a limit");
+    assert_eq!((claimed, available.bytes), (50 * MIB, 50 * MIB));
 }
 
 #[test]
