@@ -18,8 +18,32 @@ export interface Outcome {
   readonly errors: readonly string[];
 }
 
-async function run([program, ...args]: CommandLine): Promise<void> {
-  await tool(program, args, limits.cib_bytes, limits.tune_step_ms);
+const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
+
+async function run([program, ...args]: CommandLine, interruption?: AbortSignal): Promise<void> {
+  await tool(program, args, limits.cib_bytes, limits.tune_step_ms, interruption);
+}
+
+/** Runs `restore` if `work` fails. A signal then makes `work` fail, instead of ending this process. */
+async function withRestore(
+  restore: CommandLine | undefined,
+  work: (interruption?: AbortSignal) => Promise<void>,
+): Promise<void> {
+  if (!restore) return await work();
+  const controller = new AbortController();
+  const interrupt = (name: NodeJS.Signals): void => {
+    controller.abort(new AgentError('refused', `interrupted by ${name}`));
+  };
+  for (const name of SIGNALS) process.on(name, interrupt);
+  try {
+    await work(controller.signal);
+  } catch (error) {
+    await run(restore);
+    controller.signal.throwIfAborted();
+    throw error;
+  } finally {
+    for (const name of SIGNALS) process.off(name, interrupt);
+  }
 }
 
 /** Skips the changes that need pcsd if it is unreachable, and stops at the first change that fails. Never throws. */
@@ -44,11 +68,13 @@ export async function applyChanges(
     }
     undo.unshift(...change.undo.map(commandText));
     try {
-      for (const command of change.commands) {
-        showProgress(`Running: ${commandText(command)}`);
-        await run(command);
-        if (change.id === 'witness' || change.id === 'journal') await awaitIdle();
-      }
+      await withRestore(change.restore, async (interruption) => {
+        for (const command of change.commands) {
+          showProgress(`Running: ${commandText(command)}`);
+          await run(command, interruption);
+          if (change.id === 'witness' || change.id === 'journal') await awaitIdle();
+        }
+      });
       await verify(change);
       applied.push(change.summary);
     } catch (error) {

@@ -18,6 +18,8 @@ export interface Change {
   readonly other_resources: string;
   readonly commands: readonly CommandLine[];
   readonly undo: readonly CommandLine[];
+  /** Ends a temporary setting of the commands if they fail or are interrupted. */
+  readonly restore?: CommandLine;
   /** Set if the commands need pcsd on all nodes: the same change without it. */
   readonly without_pcsd?: string;
   /** The values of corosync-cmapctl that prove the change. */

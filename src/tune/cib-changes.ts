@@ -179,5 +179,6 @@ export function actionLimitChange(
     other_resources: 'The same applies to their actions.',
     commands: apply(`${limit}`),
     undo: apply(previous),
+    restore: setProperty('load-threshold', threshold),
   };
 }

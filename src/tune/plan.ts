@@ -1,7 +1,7 @@
 // Decides what `kemari tune` changes, and predicts the gaps before and after. Pure.
 import { canLoseQuorum, SBD_RESET } from '../doctor/examine-quorum-loss.js';
 import type { VmSettings } from '../doctor/settings.js';
-import { actionLimitInEffect, advisedActionLimit } from '../pacemaker/action-limit.js';
+import { actionLimitInEffect, advisedActionLimit, LOWEST_THRESHOLD } from '../pacemaker/action-limit.js';
 import { timeOf } from '../pacemaker/fencing-settings.js';
 import { advisedTransitionDelay, EARLY_PROPERTIES } from '../pacemaker/early-promotion.js';
 import { operationHazards } from '../pacemaker/hazards.js';
@@ -139,7 +139,9 @@ function planProperties(evidence: TuneEvidence, early: readonly VmPlan[]): Map<P
   const causes = new Set(early.flatMap(({ vm }) => vm.waits.map(({ cause }) => cause)));
   if (early.length > 0 && tunedDelay(evidence) > timeOf(properties.get('transition-delay')))
     values.set('transition-delay', `${tunedDelay(evidence)}ms`);
-  if (causes.has('load-threshold')) values.set('load-threshold', EARLY_PROPERTIES['load-threshold']);
+  // A run of tune that was killed can leave the lowest threshold.
+  if (causes.has('load-threshold') || properties.get('load-threshold') === LOWEST_THRESHOLD)
+    values.set('load-threshold', EARLY_PROPERTIES['load-threshold']);
   // The fence action takes one place in the batch.
   const batch = Number(properties.get('batch-limit'));
   if (batch > 0 && batch <= early.length) values.set('batch-limit', EARLY_PROPERTIES['batch-limit']);

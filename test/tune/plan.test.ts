@@ -126,6 +126,11 @@ test.for<[string, Cluster, string | undefined]>([
   ['the default limit', { ...TUNED, vms: 20 }, '--update 0%'],
   ['a new load-threshold', { vms: 20 }, '--update 0%'],
   ['a cluster that keeps the default load-threshold', { vms: 20, qdevice: false }, '--delete'],
+  [
+    'the threshold of a killed run',
+    { vms: 20, qdevice: false, properties: { 'load-threshold': '1%' } },
+    '--update 0%',
+  ],
   ['a sufficient limit', { ...TUNED, vms: 20, properties: LIMITED }, undefined],
   ['a pending limit', { ...TUNED, vms: 20, properties: LIMITED, is_limit_pending: true }, '--update 0%'],
   ['a pending limit that no VM needs', { ...TUNED, properties: LIMITED, is_limit_pending: true }, undefined],
@@ -143,7 +148,7 @@ test.for<[string, Cluster, string | undefined]>([
     ],
   );
   // An interrupted change must not leave the low threshold.
-  expect(change?.undo.at(-1)).toEqual(change?.commands.at(-1));
+  expect([change?.restore, change?.undo.at(-1)]).toEqual([change?.commands.at(-1), change?.commands.at(-1)]);
 });
 
 test.for<[number, string, string | undefined]>([
