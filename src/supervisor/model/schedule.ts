@@ -79,7 +79,9 @@ export const SCHEDULE = {
     const { engine, seen_at = -Infinity } = model.observation ?? {};
     if (!isActive(model) || engine?.state !== 'protected') return Infinity;
     if (!model.witness) return last.ended_at + limits.tick_ms;
-    if (engine.data_thread_idle_ms >= SUSPICION_MS) return last.ended_at + limits.fencing_poll_ms;
+    // The check judges a silent engine by its own last answer, so it needs one of this pair.
+    const isNew = last.began_at < (model.protected_at ?? Infinity);
+    if (isNew || engine.data_thread_idle_ms >= SUSPICION_MS) return last.ended_at + limits.fencing_poll_ms;
     return Math.max(last.ended_at, seen_at) + STALL_POLL_MS;
   },
   /** A hold shows that the witness has lost the primary's supervisor. The polls of many VMs would delay their promotions. */
@@ -99,7 +101,7 @@ export const SCHEDULE = {
     if (model.busy_at === undefined) return inStep(ended_at + limits.tick_ms, limits.tick_ms);
     const duration_ms = Math.min(ended_at - began_at || 0, limits.tick_ms);
     const poll_ms = fencingPollMs(model.link_down_at ?? model.busy_at, now);
-    return inStep(ended_at + Math.max(poll_ms, duration_ms), poll_ms);
+    return Math.max(inStep(ended_at + Math.max(poll_ms, duration_ms), poll_ms), ended_at + duration_ms);
   },
   unpromoted: whenQuiet(({ observation }, last) =>
     after(observation?.resumed_at, last, limits.unpromoted_check_ms),

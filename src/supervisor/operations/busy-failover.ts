@@ -84,12 +84,12 @@ export class BusyFailover {
     const { launch, log, state } = this.#parts;
     const engine = await state.requireSession().status();
     const peer = engine.peer.node ?? undefined;
-    const isFencing = isPending(await fencingHistory(), peer);
+    const isFencing = async (): Promise<boolean> => isPending(await fencingHistory(), peer);
     // A guest that already runs here can only wait for that fencing.
-    if (isFencing && engine.state !== 'in-sync') return;
+    if (engine.state !== 'in-sync' && (await isFencing())) return;
     const evidence = collectEvidence(this.#parts, engine, await queryFailover(this.#parts));
     const { clone, is_peer_lost, is_promotable } = failoverProspect(evidence, launch.resource);
-    const needsFencing = is_peer_lost && !isFencing;
+    const needsFencing = is_peer_lost && !(await isFencing());
     if (clone === undefined || !(needsFencing || is_promotable)) return;
     // The record of an action can outlive it.
     if (((await controllerState()) ?? IDLE) === IDLE) return;

@@ -187,8 +187,8 @@ export class SettingsReconciler {
 
   /** Pacemaker writes its file after the change. A reload, and a guest that needs a replica, therefore get a new answer. */
   #nodeReader(isPeriodic: boolean): NodeReader {
-    if (!isPeriodic || !pairedEngine(this.#parts.store.model)) return cibNodes;
-    return async () => this.#nodes.get(await fileVersion(CIB_FILE), cibNodes);
+    const mayKeep = isPeriodic && pairedEngine(this.#parts.store.model) !== undefined;
+    return async () => this.#nodes.get(mayKeep ? await fileVersion(CIB_FILE) : undefined, cibNodes);
   }
 
   async #firstRecord(): Promise<SettingsRecord> {
