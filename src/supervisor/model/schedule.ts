@@ -101,7 +101,7 @@ export const SCHEDULE = {
     if (model.busy_at === undefined) return inStep(ended_at + limits.tick_ms, limits.tick_ms);
     const duration_ms = Math.min(ended_at - began_at || 0, limits.tick_ms);
     const poll_ms = fencingPollMs(model.link_down_at ?? model.busy_at, now);
-    return Math.max(inStep(ended_at + Math.max(poll_ms, duration_ms), poll_ms), ended_at + duration_ms);
+    return inStep(ended_at + duration_ms + poll_ms, poll_ms);
   },
   unpromoted: whenQuiet(({ observation }, last) =>
     after(observation?.resumed_at, last, limits.unpromoted_check_ms),

@@ -27,9 +27,14 @@ test.for<[number | undefined, number]>([
   ([busy_at, due]) => {
     const model: Model = { ...initialModel(0), phase: 'running', ...ALONE, busy_at };
     const dueAfter = (ended_at: number) => SCHEDULE.busy(model, { began_at: 5000, ended_at }, ended_at);
-    expect([5020, 5090, 5240].map(dueAfter)).toEqual([due, due, due]);
+    expect([5020, 5090, 5120].map(dueAfter)).toEqual([due, due, due]);
   },
 );
+
+test('a slow poll for a busy Pacemaker is followed by a pause of the same length', () => {
+  const model: Model = { ...initialModel(0), phase: 'running', ...ALONE, busy_at: 5000 };
+  expect(SCHEDULE.busy(model, { began_at: 5000, ended_at: 5240 }, 5240)).toBe(5500);
+});
 
 test.for<[Job, Partial<Model>, number[]]>([
   ['tick', {}, [1, 2, 3, 4, 5]],
