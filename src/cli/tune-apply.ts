@@ -29,7 +29,10 @@ async function withRestore(
   restore: CommandLine | undefined,
   work: (interruption?: AbortSignal) => Promise<void>,
 ): Promise<void> {
-  if (!restore) return await work();
+  if (!restore) {
+    await work();
+    return;
+  }
   const controller = new AbortController();
   const interrupt = (name: NodeJS.Signals): void => {
     controller.abort(new AgentError('refused', `interrupted by ${name}`));

@@ -52,7 +52,7 @@ export class Heartbeat {
   }
 
   /** The witness hears both nodes, both are armed, and no node has the grant. */
-  get #isQuiet(): boolean {
+  #isQuiet(): boolean {
     const { granted, peer_armed = false, peer_silent_ms = 0 } = this.#view ?? {};
     const hearsPeer = peer_silent_ms < witnessLimits.silence_ms / 2;
     return this.isArmed && peer_armed && hearsPeer && granted === null && this.#trouble === undefined;
@@ -62,11 +62,11 @@ export class Heartbeat {
   async run(onNews: () => void): Promise<void> {
     let unanswered = 0;
     while (!this.#isStopped && this.#trouble !== 'forgotten') {
-      const wasQuiet = this.#isQuiet;
+      const wasQuiet = this.#isQuiet();
       const isAnswered = await this.#send();
       unanswered = isAnswered ? 0 : unanswered + 1;
       if (unanswered >= witnessLimits.unanswered_requests) this.#trouble ??= 'silent';
-      if (!wasQuiet || !isAnswered || !this.#isQuiet) onNews();
+      if (!wasQuiet || !isAnswered || !this.#isQuiet()) onNews();
       if (isAnswered) await sleep(witnessLimits.beat_ms, undefined, { ref: false });
     }
   }
