@@ -14,8 +14,9 @@ export interface Pair {
 /** Moves the guest if the DC is not on the wanted side. A third node may be the DC too. */
 export async function withDcOn(guest: ProtectedGuest, side: keyof Pair): Promise<Pair> {
   const { lab, resource } = guest;
+  // After a cleanup, the VM has no role while its probe or its reload is pending.
+  await lab.idle(await guest.protected());
   const pair = { primary: await guest.protected(), secondary: await guest.secondary() };
-  await lab.idle(pair.primary);
   const { dc } = await lab.status(pair.primary);
   if (dc !== pair[side === 'primary' ? 'secondary' : 'primary']) return pair;
   const clone = ['crm_resource', '--resource', `${resource}-clone`];
