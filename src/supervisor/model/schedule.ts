@@ -4,7 +4,7 @@ import { isActive, isCibHeld, isReplicaCutOff, type Model } from './model.js';
 
 /** The pause between two answers of an armed primary. It exceeds half a tick, so that one check follows each tick. */
 export const STALL_POLL_MS = 525;
-/** A request that waits this long is late. A data thread that stands still as long is checked more often. */
+/** A status request is late after this time. A data thread that is inactive for as long is checked more often. */
 export const SUSPICION_MS = 325;
 
 /** The last run of a job. Both times are -Infinity before the first. */
