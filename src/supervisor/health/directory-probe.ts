@@ -4,14 +4,10 @@ import { monotonic } from '../../common/clock.js';
 import { messageOf, systemCodeOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 
-/** The pause after a passed test. A finding is only a hazard. */
-const PASSED_PAUSE_MS = 15_000;
-
 /** Tests whether a directory takes a new file. The reserve of state.json would hide a full file system. */
 export class DirectoryProbe {
   readonly #path: string;
   #began_at = monotonic();
-  #pause_ms: number = limits.disk_probe_ms;
   #isRunning = false;
   #error: string | undefined;
 
@@ -27,7 +23,7 @@ export class DirectoryProbe {
 
   /** Starts a test if one is due. A hung test is not started again. */
   async check(): Promise<void> {
-    if (this.#isRunning || monotonic() - this.#began_at < this.#pause_ms) return;
+    if (this.#isRunning || monotonic() - this.#began_at < limits.disk_probe_ms) return;
     [this.#isRunning, this.#began_at] = [true, monotonic()];
     const file = join(this.#path, '.probe');
     this.#error = await writeFile(file, '\n', { mode: 0o600 }).then(
@@ -35,7 +31,6 @@ export class DirectoryProbe {
       (error: unknown) => systemCodeOf(error) ?? messageOf(error),
     );
     await rm(file, { force: true }).catch(() => undefined);
-    this.#pause_ms = this.#error === undefined ? PASSED_PAUSE_MS : limits.disk_probe_ms;
     this.#isRunning = false;
   }
 }

@@ -27,11 +27,6 @@ const everyTick: Rule = ({ started_at }, last) => {
   return started_at + (ticks + 1) * limits.tick_ms;
 };
 
-/** The interval doubles with each run after `since`. */
-function backOffMs(since: number, last: Run, first_ms: number): number {
-  return Math.min(first_ms + Math.max(last.began_at - since, 0), limits.cib_settings_max_ms);
-}
-
 /** A guest waits, so the first polls are fast. */
 function fencingPollMs(since: number, now: number): number {
   return now - since < limits.fencing_fast_poll_for_ms ? limits.fencing_poll_ms : limits.tick_ms;
@@ -165,14 +160,16 @@ export const SCHEDULE = {
   ),
   cib_file: everyTick,
   /** A change of the configuration can delete the added settings. While there is none, the interval doubles each time. */
-  cib_settings: whenQuiet(({ started_at, cib_change }, last) =>
-    after(started_at, last, backOffMs(cib_change?.at ?? started_at, last, limits.cib_settings_first_ms)),
-  ),
+  cib_settings: whenQuiet(({ started_at, cib_change }, last) => {
+    const unchanged_ms = Math.max(last.began_at - (cib_change?.at ?? started_at), 0);
+    const pause_ms = Math.min(limits.cib_settings_first_ms + unchanged_ms, limits.cib_settings_max_ms);
+    return after(started_at, last, pause_ms);
+  }),
   /** The search repeats, because a node restores its operation history when a new DC is elected. */
   degraded: whenQuiet(({ protected_at = Infinity }, last) =>
     last.began_at < protected_at
       ? protected_at + limits.degraded_settle_ms
-      : last.began_at + backOffMs(protected_at + limits.degraded_settle_ms, last, limits.degraded_check_ms),
+      : last.began_at + limits.degraded_check_ms,
   ),
 } satisfies Record<string, Rule>;
 

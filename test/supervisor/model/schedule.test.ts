@@ -78,7 +78,7 @@ test.for<[Job, Partial<Model>, number[]]>([
   ['cib_settings', { started_at: -1_000_000, cib_change: { at: 0, mtime_ms: 1 } }, [0, 5, 15, 35, 75]],
   ['cib_settings', { cib_held_until: 15_000 }, [15, 35, 75, 155, 315]],
   ['probe_record', { probed_at: undefined }, []],
-  ['degraded', { protected_at: 0 }, [10, 40, 100, 220, 460]],
+  ['degraded', { protected_at: 0 }, [10, 40, 70, 100, 130]],
   ['degraded', { protected_at: 0, operations: ['demote'] }, []],
 ])('%s with %j runs at %j', ([job, change, expected]) => {
   expect(runs(job, change)).toEqual(expected);
