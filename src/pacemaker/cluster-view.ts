@@ -134,9 +134,13 @@ function viewNode(cib: Element, state: Element, name: string, resource: string):
     ),
     role: recordedRole(operations.map(readOperation)),
     ...(lacksAgent(operations.map(readOperation)) && { lacks_agent: true }),
-    ...(isIn(state, 'in_ccm') === false &&
-      state.attributes.get('expected') === 'member' && { awaits_fencing: true }),
+    ...(awaitsFencing(state) && { awaits_fencing: true }),
   };
+}
+
+/** Reads a node_state element. Pure. */
+export function awaitsFencing(state: Element): boolean {
+  return isIn(state, 'in_ccm') === false && state.attributes.get('expected') === 'member';
 }
 
 /** An anonymous clone's instance may carry a number. */

@@ -4,12 +4,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { wallClock } from '../common/clock.js';
 import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
+import { descendants } from '../common/xml.js';
 import { excerptOptions, nestExcerpt } from './cib-excerpt.js';
 import { parseCib } from './cib.js';
-import { confirmFenced, viewCluster, type ClusterView } from './cluster-view.js';
+import { awaitsFencing, confirmFenced, viewCluster, type ClusterView } from './cluster-view.js';
 import { fencedNodes } from './fencing-history.js';
 import { GrowingTimeout } from './growing-timeout.js';
-import { ToolUsageError, fencingHistory, lookUpDc, tool } from './tools.js';
+import { ToolUsageError, fencingHistory, lookUpDc, nodeQuery, tool } from './tools.js';
 
 const timeouts = { local: new GrowingTimeout(), dc: new GrowingTimeout(), fencer: new GrowingTimeout() };
 
@@ -53,6 +54,17 @@ export function mayHaveConstraint(resource: string): Promise<boolean> {
       ({ constraint }) => constraint !== undefined,
       () => true,
     );
+}
+
+/**
+ * Reads the local copy of the CIB with a query that all VMs of the node share.
+ * @throws AgentError if the cluster does not answer
+ */
+export async function isAwaitingFencing(node: string): Promise<boolean> {
+  const args = ['--query', '--no-children', '--xpath', '/cib | /cib/status/node_state'];
+  return descendants(parseCib(await nodeQuery('cibadmin', args)), 'node_state').some(
+    (state) => state.attributes.get('uname') === node && awaitsFencing(state),
+  );
 }
 
 /**

@@ -45,13 +45,12 @@ function whenQuiet(rule: Rule): Rule {
       : Infinity;
 }
 
-/** The guest may need the fencing of its peer, or a promote. */
-function mayAwaitPacemaker({ observation, unfenced }: Model): boolean {
+/** The guest may be waiting for the fencing of its peer, or for a promote. */
+function mayAwaitPacemaker({ observation }: Model): boolean {
   const engine = observation?.engine;
   if (!engine) return false;
   const hasPeer = ['in-sync', 'protected', 'frozen'].includes(engine.state);
-  if (hasPeer) return !engine.peer.connected || engine.peer.silent;
-  return unfenced !== undefined || engine.journal?.state === 'waiting';
+  return hasPeer ? !engine.peer.connected || engine.peer.silent : engine.journal?.state === 'waiting';
 }
 
 export const SCHEDULE = {
@@ -92,8 +91,10 @@ export const SCHEDULE = {
   /** A slow run lengthens the pause, so that the queries of many VMs leave CPU time for their guests. */
   busy(model, { began_at, ended_at }, now) {
     const isDue = model.failover_while_busy && isActive(model) && model.operations.length === 0;
-    if (!isDue || !mayAwaitPacemaker(model)) return Infinity;
-    if (model.busy_at === undefined) return inStep(ended_at + limits.tick_ms, limits.tick_ms);
+    const isUrgent = mayAwaitPacemaker(model);
+    // A guest that has resumed before the fencing no longer waits, but its old primary must still be fenced.
+    if (!isDue || (!isUrgent && model.unfenced === undefined)) return Infinity;
+    if (!isUrgent || model.busy_at === undefined) return inStep(ended_at + limits.tick_ms, limits.tick_ms);
     const duration_ms = Math.min(ended_at - began_at || 0, limits.tick_ms);
     const poll_ms = fencingPollMs(model.link_down_at ?? model.busy_at, now);
     return inStep(ended_at + duration_ms + poll_ms, poll_ms);
@@ -105,7 +106,7 @@ export const SCHEDULE = {
     move_wait === 'postponed' && operations.length === 0 ? last.ended_at + limits.postpone_step_ms : Infinity,
   boot: (model, last) =>
     isActive(model) ? after(model.boot_wait?.at, last, limits.boot_check_ms) : Infinity,
-  announce: ({ unfenced }, last) => after(unfenced?.at, last, limits.announce_ms),
+  announce: ({ unfenced }, last) => inStep(after(unfenced?.at, last, limits.announce_ms), limits.tick_ms),
   journal(model, last) {
     const { state, journal } = model.observation?.engine ?? {};
     const isWaiting = model.phase !== 'lost' && journal?.state === 'waiting' && state !== 'in-sync';
@@ -135,7 +136,8 @@ export const SCHEDULE = {
     const isChanging = now - (model.settings_changed_at ?? -Infinity) < limits.settings_poll_ms;
     if (isChanging || (state === 'empty' && model.has_pending_settings))
       return last.ended_at + limits.settings_changing_poll_ms;
-    const isAlone = state === 'solo' || state === 'frozen';
+    // During a hold, the peer has just failed. An early pass would take the CPU from the promotions of other VMs.
+    const isAlone = (state === 'solo' || state === 'frozen') && !isCibHeld(model, now);
     return last.ended_at + (isAlone ? limits.settings_unprotected_poll_ms : limits.settings_poll_ms);
   },
   /** A new pair and a changed parameter are checked soon. */

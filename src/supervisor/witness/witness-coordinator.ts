@@ -6,7 +6,7 @@ import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { isBound, partnerOf } from '../../fencing/arming.js';
 import type { Evidence } from '../../fencing/evidence.js';
 import type { ClusterView } from '../../pacemaker/cluster-view.js';
-import { checkNodeResponds, clusterView } from '../../pacemaker/dc-query.js';
+import { checkNodeResponds, isAwaitingFencing } from '../../pacemaker/dc-query.js';
 import type { ParameterValues } from '../../pacemaker/parameters.js';
 import { fencingRecords } from '../../pacemaker/tools.js';
 import { witnessLimits } from '../../witness/limits.js';
@@ -187,14 +187,13 @@ export class WitnessCoordinator {
    * acknowledged, and a switch would then send the guest's traffic to its port. Never throws.
    */
   async announce(): Promise<void> {
-    const [{ launch, store }, { local }] = [this.#parts, this.#state];
+    const { store } = this.#parts;
+    const { local } = this.#state;
     const { unfenced } = store.model;
     let isPending = false;
     if (unfenced && store.isActive && runsGuest(local.seen?.state)) {
-      const cluster = await clusterView(launch.resource, launch.node, limits.cluster_tool_ms).catch(
-        () => undefined,
-      );
-      isPending = cluster === undefined || cluster.nodes.get(unfenced.node)?.awaits_fencing === true;
+      // Another announcement does no harm, so a failed query counts as a pending fencing.
+      isPending = await isAwaitingFencing(unfenced.node).catch(() => true);
       await local.session?.announce();
     }
     if (!isPending && unfenced === store.model.unfenced) store.update({ unfenced: undefined });

@@ -17,6 +17,7 @@ const replica = (connected: boolean) =>
   ({ engine: { state: 'in-sync', peer: { connected } } }) as Observation;
 const PROTECTED = { engine: { state: 'protected', data_thread_idle_ms: 0 } } as Observation;
 const SLOW = { engine: { state: 'protected', data_thread_idle_ms: 400 }, seen_at: 0 } as Observation;
+const SOLO = { engine: { state: 'solo' } } as Observation;
 const ALONE = { failover_while_busy: true, observation: replica(false) };
 
 test.for<[number | undefined, number]>([
@@ -61,9 +62,13 @@ test.for<[Job, Partial<Model>, number[]]>([
   ['busy', { ...ALONE, observation: replica(true) }, []],
   ['busy', ALONE, [0, 1, 2, 3, 4]],
   ['busy', { ...ALONE, busy_at: 0 }, [0, 0.25, 0.5, 0.75, 1]],
+  ['busy', { ...ALONE, busy_at: 0, observation: SOLO }, []],
+  ['busy', { ...ALONE, busy_at: 0, observation: SOLO, unfenced: { node: 'n2', at: 0 } }, [0, 1, 2, 3, 4]],
   ['unpromoted', ALONE, []],
   ['unpromoted', { observation: { ...replica(false), resumed_at: 0 } }, [5, 10, 15, 20, 25]],
   ['announce', { unfenced: { node: 'n2', at: 0 } }, [2, 4, 6, 8, 10]],
+  ['announce', { unfenced: { node: 'n2', at: 700 } }, [2, 4, 6, 8, 10]],
+  ['announce', {}, []],
   ['report', { report_at: 0 }, [0, 0.2, 0.4, 0.6, 0.8]],
   ['report', { report_at: null }, []],
   ['arming', {}, []],
@@ -72,6 +77,8 @@ test.for<[Job, Partial<Model>, number[]]>([
   ['network', { port_trouble: { at: -8000, due: 0, is_fault: false } }, [0, 1, 16, 31, 46]],
   ['settings', {}, [0, 30, 60, 90, 120]],
   ['settings', { settings_changed_at: -25_000 }, [0, 2, 4, 34, 64]],
+  ['settings', { observation: SOLO }, [0, 10, 20, 30, 40]],
+  ['settings', { observation: SOLO, cib_held_until: 15_000 }, [0, 15, 25, 35, 45]],
   ['settings', { operations: ['promote'] }, []],
   ['cib_settings', {}, [5, 15, 35, 75, 155]],
   ['cib_settings', { started_at: -1_000_000 }, [0, 300, 600, 900]],

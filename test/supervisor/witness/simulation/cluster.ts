@@ -62,6 +62,9 @@ export class Cluster {
     vi.spyOn(tools, 'hasQuorum').mockImplementation(tool((me) => !this.#isLost(me)));
     vi.spyOn(dcQuery, 'clusterView').mockImplementation(tool(this.#view.bind(this)));
     vi.spyOn(dcQuery, 'mayHaveConstraint').mockImplementation(tool(() => this.#constraint !== undefined));
+    vi.spyOn(dcQuery, 'isAwaitingFencing').mockImplementation(
+      tool((me, node) => this.#view(me).nodes.get(node)?.awaits_fencing === true),
+    );
     vi.spyOn(dcQuery, 'checkNodeResponds').mockImplementation(
       tool(() => {
         if (this.phase !== 'whole') throw new AgentError('unavailable', 'the peer does not answer');
