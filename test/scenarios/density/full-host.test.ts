@@ -1,5 +1,5 @@
 // A host that carries twenty small VMs loses power. The benchmark `density-twenty` measures the same failure.
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { failOverAll } from '../../bench/density/failover.js';
 import { FULL_HOST_GUESTS, growAndTune } from '../../bench/density/gaps.js';
 import { withTunedPair } from '../../bench/density/tuned-fleet.js';
@@ -10,6 +10,8 @@ import { summarize } from '../../bench/statistics.js';
 const TIMEOUT_MS = 1_800_000;
 
 test('twenty VMs keep their connections when their node loses power', { timeout: TIMEOUT_MS }, async () => {
+  // The suites' fast scrub would take half a core for every ten VMs.
+  vi.stubEnv('KEMARI_SCRUB_RATE', undefined);
   await withTunedPair(async (fleet) => {
     const { lab, guests } = fleet;
     await growAndTune(fleet, FULL_HOST_GUESTS);
