@@ -13,10 +13,17 @@ beforeAll(async () => {
 });
 useCluster(() => cluster);
 
+/** A node publishes its disks before its start has ended, and force-boot refuses an instance that is starting. */
+async function awaitChoice(guest: ProtectedGuest, node: string, reason: string) {
+  const status = await awaitReason(guest, node, reason);
+  await guest.lab.idle(node);
+  return status;
+}
+
 test('different disks boot only after force-boot has chosen one', async () => {
   const guest = new ProtectedGuest(cluster.lab, 1);
   await createWithDisks(guest, { n1: 'one', n2: 'two' }, REPLICATED);
-  const { state, reason, next_step } = await awaitReason(guest, 'n1', 'different data');
+  const { state, reason, next_step } = await awaitChoice(guest, 'n1', 'different data');
   expect(state).toBe('down');
   expect(reason).toMatch(/n1 has \S+vm1.img \(16 MiB, modified .*; n2 has \S+vm1.img \(16 MiB, modified /);
   expect(next_step).toContain('kemari force-boot vm1');
@@ -51,7 +58,7 @@ test('without disk_mode, the guest never boots from the blank disk', async () =>
 test('without disk_mode, different disks need a choice, which disk_mode=replicated keeps', async () => {
   const guest = new ProtectedGuest(cluster.lab, 4);
   await createWithDisks(guest, { n1: 'one', n2: 'two' });
-  await awaitReason(guest, 'n2', 'different data');
+  await awaitChoice(guest, 'n2', 'different data');
   expect(await guest.promotions()).toBe(0);
   await shell(guest, 'n2', 'kemari force-boot vm4');
   await guest.promotedOn('n2');
@@ -85,7 +92,7 @@ test('different UEFI variables boot only after force-boot has chosen them, whate
   );
   await guest.lab.node('n1').run(createCommand('vm5', { disk_mode: 'vda:shared;nvram:replicated' }));
 
-  const { state, next_step } = await awaitReason(guest, 'n1', 'different copies of the UEFI variables');
+  const { state, next_step } = await awaitChoice(guest, 'n1', 'different copies of the UEFI variables');
   expect(state).toBe('down');
   expect(await guest.promotions()).toBe(0);
   const [, command = 'false'] = /run there: (.*)$/.exec(next_step ?? '') ?? [];
