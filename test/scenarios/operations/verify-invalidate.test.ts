@@ -100,6 +100,8 @@ test('invalidate --force refuses while the resync of the other copy is unfinishe
   await waitFor('the resync', isReceiving, SLOW);
   await guest.lab.power.cut(target, 'sync');
   await shell(source, qdisc('del'));
+  // A ban during the sync would keep the guest running until it can move.
+  await guest.state(source, ['solo'], SLOW.timeout_ms);
 
   const refusal = `the copy on ${target} is inconsistent|no other node reports data`;
   await pcsResource(guest, 'ban', source);
