@@ -1,10 +1,12 @@
-// `kemari backup` and `kemari restore`.
+// `kemari backup`, `kemari check-backup` and `kemari restore`.
 import { resolve } from 'node:path';
 import { AgentError, quote } from '../common/error.js';
 import { formatBytes } from '../common/format-bytes.js';
 import type { Environment } from '../common/paths.js';
+import { printable } from '../common/printable.js';
 import { writeAll } from '../common/write-all.js';
 import { backUp } from '../disks/backup.js';
+import { checkBackup } from '../disks/check-backup.js';
 import { readConfiguredVm, requireRoot } from '../disks/configured-vm.js';
 import { imageOf } from '../disks/manifest.js';
 import { restore } from '../disks/restore.js';
@@ -54,6 +56,17 @@ export async function backupCommand(
     }),
   ];
   writeAll(1, `${given.json ? JSON.stringify({ directory, ...manifest }) : lines.join('\n')}\n`);
+  return 0;
+}
+
+export async function checkBackupCommand(given: Omit<Common, 'resource'>): Promise<number> {
+  const directory = absolute(given.directory);
+  const manifest = await withProgress((report, signal) => checkBackup(directory, signal, report));
+  const { resource, time } = manifest;
+  const verified = manifest.disks.every(({ checksum }) => checksum !== undefined);
+  const result = verified ? 'is complete and matches its checksums' : 'is complete, but has no checksums';
+  const text = printable(`The backup of ${resource} from ${time} ${result}.`);
+  writeAll(1, `${given.json ? JSON.stringify({ directory, resource, time, verified }) : text}\n`);
   return 0;
 }
 

@@ -3,6 +3,7 @@ import { readdir, realpath } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { AgentError, messageOf } from '../common/error.js';
 import { CHAIN_IMAGES_MAX, closeChain, openChain, type Chain } from './backup-chain.js';
+import { findFailedCheck } from './failed-check.js';
 import { readManifest, type Manifest } from './manifest.js';
 import type { Reporter } from './reporter.js';
 
@@ -36,6 +37,7 @@ export async function selectBase(query: BaseQuery, report: Reporter): Promise<Ba
   const candidates = query.base === undefined ? await siblingsOf(query) : [await named(query.base, query)];
   let lost: Candidate | undefined;
   for (const candidate of candidates) {
+    if (await hasFailedCheck([candidate.directory], report)) return undefined;
     if (recordedEntries(candidate, query).length === 0) {
       lost ??= candidate;
       continue;
@@ -57,6 +59,13 @@ export async function selectBase(query: BaseQuery, report: Reporter): Promise<Ba
 
 export async function closeBase(base: Pick<Base, 'chains'> | undefined): Promise<void> {
   await Promise.all([...(base?.chains.values() ?? [])].map(closeChain));
+}
+
+/** Storage that has damaged one backup may have damaged older ones too, so none of them replaces it as the base. */
+async function hasFailedCheck(directories: readonly string[], report: Reporter): Promise<boolean> {
+  const failed = await findFailedCheck(directories);
+  if (failed !== undefined) report.warn(`the check of ${failed} has failed: making a full backup`);
+  return failed !== undefined;
 }
 
 async function named(directory: string, { vm_uuid }: BaseQuery): Promise<Candidate> {
@@ -92,6 +101,11 @@ async function openBase(candidate: Candidate, query: BaseQuery, report: Reporter
   } catch (error) {
     await closeBase({ chains });
     throw error;
+  }
+  const needed = [...chains.values()].flat().map(({ file }) => dirname(file.path));
+  if (await hasFailedCheck(needed, report)) {
+    await closeBase({ chains });
+    return undefined;
   }
   for (const name of query.recorded.keys()) {
     const chain = chains.get(name);

@@ -7,6 +7,16 @@ import { imageChecksum, sha256 } from './checksum.js';
 import { DOMAIN_FILE, readManifest, type Manifest } from './manifest.js';
 import type { Reporter } from './reporter.js';
 
+/** An image cannot be read, or differs from its checksum. */
+export class DamagedImageError extends AgentError {
+  readonly path: string;
+
+  constructor(path: string, message: string, options?: ErrorOptions) {
+    super('refused', message, options);
+    this.path = path;
+  }
+}
+
 /** A complete backup. Its images stay open, so that a restore writes the files that it has verified. */
 export class StoredBackup {
   readonly manifest: Manifest;
@@ -65,12 +75,15 @@ export class StoredBackup {
         report.progress('Verifying', done + offset, total);
       }).catch((error: unknown) => {
         if (signal.aborted) throw new AgentError('refused', 'cancelled');
-        throw new AgentError('refused', `failed to read ${file.path}: ${messageOf(error)}`, {
+        throw new DamagedImageError(file.path, `failed to read ${file.path}: ${messageOf(error)}`, {
           cause: error,
         });
       });
       if (found !== entry.checksum)
-        throw new AgentError('refused', `${file.path} does not match its checksum: use another backup`);
+        throw new DamagedImageError(
+          file.path,
+          `${file.path} does not match its checksum: use another backup`,
+        );
       done += file.bytes;
     }
   }

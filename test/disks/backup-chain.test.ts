@@ -4,6 +4,7 @@ import {
   mkdtemp,
   open,
   readFile,
+  readdir,
   realpath,
   rename,
   rm,
@@ -17,6 +18,7 @@ import { execa } from 'execa';
 import { beforeAll, beforeEach, expect, test } from 'vitest';
 import { closeBase, selectBase } from '../../src/disks/backup-base.js';
 import { BackupDirectory } from '../../src/disks/backup-directory.js';
+import { checkBackup } from '../../src/disks/check-backup.js';
 import { sha256 } from '../../src/disks/checksum.js';
 import { readManifest } from '../../src/disks/manifest.js';
 import { StoredBackup } from '../../src/disks/stored-backup.js';
@@ -178,4 +180,44 @@ test('without a base, a warning gives the reason', async () => {
 test('a named base must be a complete backup of the VM', async () => {
   await expect(baseFor([A], path('a'), randomUUID())).rejects.toThrow('give --base a backup of this VM');
   await expect(baseFor([A], root)).rejects.toThrow('is not a complete backup');
+});
+
+const baseForNext = async (base?: string) => {
+  const recorded = new Map([['vda', [A, B, C]]]);
+  const found = await selectBase({ vm_uuid: VM, directory: path('d'), base, recorded }, report);
+  await closeBase(found);
+  return found?.directory;
+};
+
+test('a passed check leaves the backup as the next base', async () => {
+  expect(await checkBackup(path('c'), signal, report)).toMatchObject({ resource: 'vm1', base: '../b' });
+  expect([await baseForNext(), warnings]).toEqual([path('c'), []]);
+});
+
+test.for(['a', 'b', 'c'])(
+  'after the check of %s has found a damaged base, the next backup is full',
+  async (name) => {
+    await patch('a/vda.img', MIB, 'bad');
+    expect(await baseForNext()).toBe(path('c'));
+    for (let run = 0; run < 2; run += 1)
+      await expect(checkBackup(path(name), signal, report)).rejects.toThrow(
+        `${path('a/vda.img')} does not match its checksum`,
+      );
+    expect([await baseForNext(), await baseForNext(path('b'))]).toEqual([undefined, undefined]);
+    expect(warnings).toEqual(Array(2).fill(expect.stringMatching(/has failed: making a full backup$/)));
+  },
+);
+
+test('after a check has found an image missing, no older backup becomes the base', async () => {
+  await rm(path('c/vda.qcow2'));
+  await expect(checkBackup(path('c'), signal, report)).rejects.toThrow('is missing');
+  expect(await baseForNext()).toBeUndefined();
+});
+
+test('a cancelled check, and one of a directory without a backup, mark nothing', async () => {
+  await expect(checkBackup(path('c'), AbortSignal.abort(), report)).rejects.toThrow('cancelled');
+  await expect(checkBackup(root, signal, report)).rejects.toThrow('is not a complete backup');
+  expect((await readdir(root, { recursive: true })).filter((name) => name.endsWith('check-failed'))).toEqual(
+    [],
+  );
 });

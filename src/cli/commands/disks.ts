@@ -57,6 +57,25 @@ export const diskCommands: readonly Command[] = [
       ),
   },
   {
+    name: 'check-backup',
+    summary: 'Check a backup without restoring it',
+    description:
+      'Compare a backup, and the earlier backups that it needs, with their checksums. The command needs no cluster. After a failed check, the next backup that would build on the damaged one is a full backup.',
+    kind: 'operator',
+    arguments: [{ name: 'directory', required: true, summary: 'Directory written by kemari backup' }],
+    switches: [json],
+    examples: [['kemari check-backup /backup/vm1-tuesday', 'Also checks the backup of Monday, its base']],
+    codes: [
+      [0, 'The backup is complete, and no checksum differs.'],
+      [1, 'The backup is damaged or incomplete, or the check was cancelled.'],
+    ],
+    run: async (_env, given) =>
+      (await import('../backup.js')).checkBackupCommand({
+        directory: given.arguments[0] ?? '',
+        json: given.switches.has('json'),
+      }),
+  },
+  {
     name: 'restore',
     summary: 'Overwrite the disks of a stopped VM with a backup',
     description:
