@@ -14,8 +14,10 @@ use crate::common::proxy::Proxy;
 use crate::common::{GUEST, Lab, eventually, in_guest_lab};
 use serde_json::{Value, json};
 
-/// Link rate in bytes per second. A full epoch takes four seconds to send.
+/// Link rate in bytes per second. An epoch of whole pages takes four seconds to send.
 const SLOW: u32 = 1 << 20;
+/// At this rate, even the few changed blocks of a quiet guest take longer than the age limit.
+const SLOWEST: u32 = 64 << 10;
 const AGE_MS: u64 = 100;
 const BOUND_PAGES: u64 = 1024;
 /// Tolerance factor for scheduling delays on a busy host. Without limits, each epoch would last as long as the previous
@@ -45,12 +47,17 @@ fn protected(lab: &Lab, pages: u64) -> (Proxy, [Engine; 2], Traffic) {
 }
 
 /// Returns the statistics of several epochs that reach a limit on a slow link.
-fn full_epoch_statistics(engine: &Engine, proxy: &Proxy, pages_per_second: u32) -> Value {
+fn full_epoch_statistics(
+    engine: &Engine,
+    proxy: &Proxy,
+    pages_per_second: u32,
+    link_rate: u32,
+) -> Value {
     // Connecting to the guest would time out on the slow link.
     proxy.clear_rate_limit();
     let command = format!("dirty {pages_per_second}");
     assert_eq!(guest_command(&command, true), format!("{command}\n"));
-    proxy.rate_limit(SLOW);
+    proxy.rate_limit(link_rate);
     let waits = |status: &Value| status["paused_for"] == "epoch" && status["guest"] == "paused";
     engine.wait_status("at a bound", waits);
     engine
@@ -162,7 +169,7 @@ fn epoch_age_and_size_limits_hold_on_a_slow_link() {
         let (proxy, [first, second], mut traffic) = protected(lab, BOUND_PAGES);
 
         // At a low dirty rate, the age limit ends each epoch.
-        let status = full_epoch_statistics(&first, &proxy, 200);
+        let status = full_epoch_statistics(&first, &proxy, 200, SLOWEST);
         let ran = &status["epoch_us"];
         assert!(ran["max"].as_u64() >= Some(AGE_MS * 990), "{status}");
         assert!(
@@ -171,7 +178,7 @@ fn epoch_age_and_size_limits_hold_on_a_slow_link() {
         );
 
         // After each pause, the workload catches up by writing thousands of pages in a few milliseconds.
-        let status = full_epoch_statistics(&first, &proxy, 20_000);
+        let status = full_epoch_statistics(&first, &proxy, 20_000, SLOW / 4);
         let pages = &status["dirty_pages"];
         assert!(pages["max"].as_u64() >= Some(BOUND_PAGES / 2), "{status}");
         assert!(
