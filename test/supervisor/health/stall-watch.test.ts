@@ -10,16 +10,22 @@ const HEALTHY = status({ role: 'primary', disks_busy: false });
 const WAITING = { ...HEALTHY, data_thread_idle_ms: 5000 };
 const POLL = { timeout: 20_000, interval: 10 };
 
-/** A shell stands for the engine, and its child for QEMU. That child computes without end. */
+/**
+ * `sleep` stands for the engine, and its child for QEMU. That child computes without end. A shell would wake up when its
+ * child stops, and count as being at work.
+ */
 async function spawnProcesses(): Promise<{
   readonly engine: ProcessIdentity;
   readonly qemu: ProcessIdentity;
 }> {
-  const shell = execa('sh', ['-c', 'while :; do :; done & wait'], { detached: true, reject: false });
+  const shell = execa('sh', ['-c', 'while :; do :; done & exec sleep 600'], {
+    detached: true,
+    reject: false,
+  });
   const engine = identify(shell.pid ?? 0);
   if (!engine) throw new Error('failed to start the shell');
   onTestFinished(() => void process.kill(-engine.pid, 'SIGKILL'));
-  await expect.poll(() => threadsOf(engine)[0]?.state, POLL).toBe('S');
+  await expect.poll(() => threadsOf(engine), POLL).toMatchObject([{ name: 'sleep', state: 'S' }]);
   await expect.poll(() => childrenOf(engine.pid), POLL).toHaveLength(1);
   const [qemu = engine] = await childrenOf(engine.pid);
   return { engine, qemu };
