@@ -8,7 +8,7 @@ test.for([
   ['stauts', 'did you mean "status"? See'],
   ['Docter', 'did you mean "doctor"? See'],
   ['self-tests', 'did you mean "selftest"? See'],
-  ['check', 'did you mean "check-config"? See'],
+  ['check', 'did you mean "check-config" or "check-backup"? See'],
   ['stat', 'did you mean "start" or "status"? See'],
   ['supervize', 'see'],
   ['', 'see'],
