@@ -1,6 +1,4 @@
-// `kemari backup`, `kemari check-backup` and `kemari restore`.
-import { resolve } from 'node:path';
-import { AgentError, quote } from '../common/error.js';
+// `kemari backup` and `kemari check-backup`.
 import { formatBytes } from '../common/format-bytes.js';
 import type { Environment } from '../common/paths.js';
 import { printable } from '../common/printable.js';
@@ -9,7 +7,7 @@ import { backUp } from '../disks/backup.js';
 import { checkBackup } from '../disks/check-backup.js';
 import { readConfiguredVm, requireRoot } from '../disks/configured-vm.js';
 import { imageOf } from '../disks/manifest.js';
-import { restore } from '../disks/restore.js';
+import { absolute } from './directory-argument.js';
 import { leavesToPrimary } from './if-primary.js';
 import { withProgress } from './progress.js';
 import { parseRate } from './rate-option.js';
@@ -18,11 +16,6 @@ interface Common {
   readonly resource: string;
   readonly directory: string;
   readonly json: boolean;
-}
-
-function absolute(directory: string): string {
-  if (directory.trim() === '') throw new AgentError('refused', `invalid directory "${quote(directory)}"`);
-  return resolve(directory);
 }
 
 export async function backupCommand(
@@ -67,24 +60,5 @@ export async function checkBackupCommand(given: Omit<Common, 'resource'>): Promi
   const result = verified ? 'is complete and matches its checksums' : 'is complete, but has no checksums';
   const text = printable(`The backup of ${resource} from ${time} ${result}.`);
   writeAll(1, `${given.json ? JSON.stringify({ directory, resource, time, verified }) : text}\n`);
-  return 0;
-}
-
-export async function restoreCommand(
-  given: Common & { readonly force: boolean },
-  env: Environment,
-): Promise<number> {
-  const directory = absolute(given.directory);
-  requireRoot('restore');
-  const vm = await readConfiguredVm(given.resource, env);
-  const { backup, disks } = await withProgress((report, signal) =>
-    restore(vm, { directory, force: given.force, signal }, report),
-  );
-  const [{ resource }, { node }, { time }] = [vm.paths, vm, backup];
-  const text = [
-    `Restored ${disks.join(', ')} of ${resource} to the state of ${time}.`,
-    `To boot the guest on ${node}, run: pcs resource enable ${vm.clone}`,
-  ].join('\n');
-  writeAll(1, `${given.json ? JSON.stringify({ resource, node, time, disks }) : text}\n`);
   return 0;
 }

@@ -1,5 +1,6 @@
 import { actionCommands } from './commands/actions.js';
 import { adoptCommands } from './commands/adopt.js';
+import { backupCommands } from './commands/backup.js';
 import type { Command, CommandGroup } from './commands/command.js';
 import { diskCommands } from './commands/disks.js';
 import { drillCommand } from './commands/drill.js';
@@ -8,6 +9,7 @@ import { guestCommands } from './commands/guest.js';
 import { internalCommands } from './commands/internal.js';
 import { monitoringCommands } from './commands/monitoring.js';
 import { recoveryCommands } from './commands/recovery.js';
+import { restoreCommands } from './commands/restore.js';
 import { setupCommands } from './commands/setup.js';
 
 /** The operator commands, in the order of the help. */
@@ -15,7 +17,10 @@ export const groups: readonly CommandGroup[] = [
   { title: 'Set up a host or a VM', commands: [...adoptCommands, ...setupCommands] },
   { title: 'Monitor the cluster', commands: monitoringCommands },
   { title: 'Control a guest', commands: [...guestCommands, drillCommand] },
-  { title: 'Manage the disks', commands: [...driveCommands, ...diskCommands] },
+  {
+    title: 'Manage the disks',
+    commands: [...driveCommands, ...backupCommands, ...restoreCommands, ...diskCommands],
+  },
   { title: 'Recover from a failure', commands: recoveryCommands },
 ];
 

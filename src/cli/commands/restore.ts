@@ -1,0 +1,36 @@
+import type { Command } from './command.js';
+import { json } from './disk-options.js';
+
+/** Commands that read a backup into the disks of a VM. */
+export const restoreCommands: readonly Command[] = [
+  {
+    name: 'restore',
+    summary: 'Overwrite the disks of a stopped VM with a backup',
+    description:
+      'Overwrite the writable disks, the UEFI variables and the TPM state of a stopped VM with a backup. All writes since that backup are lost. The command first verifies the checksums, also of the earlier backups that an incremental backup needs. The guest next boots on this node, and the other node receives a full copy of each replicated disk. The domain XML stays unchanged.',
+    kind: 'operator',
+    arguments: [
+      { name: 'resource', required: true, summary: 'Resource that is stopped on all nodes' },
+      { name: 'directory', required: true, summary: 'Directory written by kemari backup' },
+    ],
+    switches: [
+      { name: 'force', summary: 'Accept the backup of a VM with another UUID. The data of this VM is lost' },
+      json,
+    ],
+    examples: [['kemari restore vm1 /backup/vm1-monday', 'Run after pcs resource disable vm1-clone --wait']],
+    codes: [
+      [0, 'The disks are restored.'],
+      [1, 'The restore was refused or failed.'],
+    ],
+    run: async (env, given) =>
+      (await import('../restore.js')).restoreCommand(
+        {
+          resource: given.arguments[0] ?? '',
+          directory: given.arguments[1] ?? '',
+          force: given.switches.has('force'),
+          json: given.switches.has('json'),
+        },
+        env,
+      ),
+  },
+];
