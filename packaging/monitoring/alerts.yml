@@ -50,6 +50,34 @@ groups:
           summary: VM {{ $labels.vm }} has crashed, is unhealthy or does not run
           description: Run "kemari status {{ $labels.vm }}" on a cluster node for the reason and the next step.
 
+      # These two events can heal between two scrapes, so each rule fires for 15 minutes after its event.
+      - alert: KemariFailedOver
+        expr: time() - max by (vm) (kemari_vm_last_failover_timestamp_seconds) < 900
+        labels:
+          severity: warning
+        annotations:
+          summary: VM {{ $labels.vm }} has failed over
+          description: The guest has kept running. Run "kemari history {{ $labels.vm }}" on a cluster node for the cause and the gap.
+
+      - alert: KemariColdBoot
+        expr: time() - max by (vm) (kemari_vm_last_cold_boot_timestamp_seconds) < 900
+        labels:
+          severity: warning
+        annotations:
+          summary: VM {{ $labels.vm }} has had a cold boot
+          description: The guest has lost its memory. Run "kemari history {{ $labels.vm }}" on a cluster node for the cause.
+
+      # The limit suits a nightly job.
+      - alert: KemariBackupOld
+        expr: >-
+          time() - max by (vm) (kemari_vm_last_backup_timestamp_seconds) > 30 * 3600
+          unless on (vm) kemari_vm_state{state="stopped"} == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: The last backup of VM {{ $labels.vm }} is {{ $value | humanizeDuration }} old
+          description: Run the backup job by hand on the primary, and read its messages.
+
       # The supervisor reports only a delay that has lasted, so the rule needs no "for" clause.
       - alert: KemariRepliesDelayed
         expr: max by (vm, cause, node) (kemari_vm_reply_delay_seconds)

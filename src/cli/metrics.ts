@@ -8,6 +8,7 @@ import { clusterDenial } from '../pacemaker/cluster-access.js';
 import { parseListenAddress, serveMetrics } from '../monitoring/metrics-server.js';
 import { formatMetrics } from '../monitoring/metrics.js';
 import { readOverview } from '../monitoring/overview.js';
+import { readHistories } from '../monitoring/read-histories.js';
 
 export interface MetricsOptions {
   readonly listen: string | undefined;
@@ -29,7 +30,7 @@ export async function metrics({ listen, output }: MetricsOptions, env: Environme
     }
     if (overview.vms.some(({ local }) => local.details.denied))
       warnOnce('omitting the metrics of the local engines: run kemari metrics as root to get them');
-    return await formatMetrics(overview);
+    return await formatMetrics(overview, await readHistories(overview, env));
   };
   if (listen !== undefined && output !== undefined)
     throw new AgentError(

@@ -4,11 +4,13 @@ import type { Environment } from '../common/paths.js';
 import { printable } from '../common/printable.js';
 import { writeAll } from '../common/write-all.js';
 import { resourceOfArgument } from '../actions/context.js';
+import { summaryJson } from '../history/event-json.js';
 import { clusterDenial } from '../pacemaker/cluster-access.js';
 import { describeInstance } from '../monitoring/describe-instance.js';
 import { explainAbsence } from '../monitoring/explain-absence.js';
 import { readOverview, type Overview, type VmOverview } from '../monitoring/overview.js';
 import { readHazards, type Hazards } from '../monitoring/read-hazards.js';
+import { readHistories, type Histories } from '../monitoring/read-histories.js';
 import { summarize } from '../monitoring/summary.js';
 import { awaitArming, awaitProtection, obstacles, unarmed } from './check-protection.js';
 
@@ -25,6 +27,11 @@ export interface StatusOptions {
   readonly timeout: string | undefined;
 }
 
+interface Findings {
+  readonly hazards: Hazards;
+  readonly histories: Histories;
+}
+
 /**
  * `kemari status`: prints the protection of every VM, and the details of the instances on this node.
  * @returns 7 if no instance runs here, and 4 if the caller may not see that; with `check` or `wait`, 1 unless all VMs are protected; with `check`,
@@ -38,16 +45,17 @@ export async function status(options: StatusOptions, env: Environment): Promise<
   const isCheck = options.check || options.wait;
   if (first.is_denied) {
     writeAll(2, `kemari: ${clusterDenial().message}\n`);
-    if (options.json) printJson(first, new Map(), options);
+    if (options.json) printJson(first, { hazards: new Map(), histories: new Map() }, options);
     return isCheck ? exitCode.generic : exitCodeOf['not-permitted'];
   }
   const overview = await explainAbsence(options.check ? await awaitArming(first, read) : first);
-  const hazards = await readHazards(overview);
+  const [hazards, histories] = await Promise.all([readHazards(overview), readHistories(overview, env)]);
+  const findings = { hazards, histories };
   const isDenied = overview.vms.some(({ local }) => local.details.denied);
   if (options.json && isDenied)
     writeAll(2, 'warning: omitting the local instances: run kemari status as root to see them\n');
-  if (options.json) printJson(overview, hazards, options);
-  else writeAll(1, `${format(overview, hazards, isCheck && !options.verbose, options.verbose)}\n`);
+  if (options.json) printJson(overview, findings, options);
+  else writeAll(1, `${format(overview, findings, isCheck && !options.verbose, options.verbose)}\n`);
   // A hazard does not pass by itself, so `--wait` alone ignores it.
   if (options.check && [...hazards.values()].some((list) => list.length > 0)) return exitCode.generic;
   if (options.check && unarmed(overview).length > 0) return exitCode.generic;
@@ -58,7 +66,11 @@ export async function status(options: StatusOptions, env: Environment): Promise<
   return isDenied ? exitCodeOf['not-permitted'] : exitCode.not_running;
 }
 
-function printJson({ vms }: Overview, hazards: Hazards, { resource, all, check, wait }: StatusOptions): void {
+function printJson(
+  { vms }: Overview,
+  { hazards, histories }: Findings,
+  { resource, all, check, wait }: StatusOptions,
+): void {
   const listsAll = all || check || wait || resource !== undefined;
   const listed = vms
     .filter(({ is_local, local }) => is_local || local.details.denied === true || listsAll)
@@ -68,6 +80,7 @@ function printJson({ vms }: Overview, hazards: Hazards, { resource, all, check, 
       ...(vm.local.details.denied && { phase: null, failure: null }),
       protection: vm.protection,
       hazards: hazards.get(vm.resource) ?? [],
+      history: summaryJson(histories.get(vm.resource)),
     }));
   writeAll(1, `${JSON.stringify(resource === undefined ? listed : listed[0])}\n`);
 }
@@ -82,7 +95,12 @@ function timeoutOf({ wait, timeout }: StatusOptions): number {
   );
 }
 
-function format({ cluster, vms }: Overview, hazards: Hazards, isBrief: boolean, isVerbose: boolean): string {
+function format(
+  { cluster, vms }: Overview,
+  { hazards, histories }: Findings,
+  isBrief: boolean,
+  isVerbose: boolean,
+): string {
   if (vms.length === 0) {
     const why =
       typeof cluster === 'string'
@@ -94,7 +112,7 @@ function format({ cluster, vms }: Overview, hazards: Hazards, isBrief: boolean, 
   const hasDetails = ({ is_local, local, protection }: VmOverview) =>
     !isBrief && (is_local || local.details.denied === true || protection.state === 'unknown');
   const details = vms.filter(hasDetails).map(({ local }) => describeInstance(local.details, isVerbose));
-  return [...vms.map((vm) => summarize(vm, hazards.get(vm.resource))), ...details]
+  return [...vms.map((vm) => summarize(vm, hazards.get(vm.resource), histories.get(vm.resource))), ...details]
     .filter(Boolean)
     .join('\n\n');
 }

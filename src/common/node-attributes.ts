@@ -39,6 +39,15 @@ export const NODE_ATTRIBUTES = {
   hazards: { name: 'kemari-hazards-RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
   /** The CD-ROM drives, and the images that the node lacks. See `state/media-attribute.ts`. */
   media: { name: 'kemari.media.RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
+  /** The events of the VM that the node knows. See `history/record.ts`. */
+  history: { name: 'kemari.history.RESOURCE', write: 'private', lifetime: 'node', is_restored: true },
+  /** Why the host may be about to fail. The history gives it as the cause of a move. */
+  host_warning: {
+    name: 'kemari.warning.RESOURCE',
+    write: 'private',
+    lifetime: 'instance',
+    is_restored: false,
+  },
   /** The time and the cause of the last engine or QEMU failure. A probe acknowledges it. */
   last_failure: { name: 'kemari-failure-RESOURCE', write: 'dampened', lifetime: 'node', is_restored: false },
   /** The last exit reason that was too long for Pacemaker. See `pacemaker/exit-reason.ts`. */

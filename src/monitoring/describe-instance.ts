@@ -1,7 +1,7 @@
 import { formatBytes } from '../common/format-bytes.js';
 import { printable } from '../common/printable.js';
+import { formatTimestamp } from '../common/timestamp.js';
 import type { Drive, ReportedEngineStatus } from '../engine/messages.js';
-import { formatTimestamp } from '../supervisor/model/status-attribute.js';
 import { describeCompare } from './describe-compare.js';
 import type { InstanceStatus } from './local-instance.js';
 

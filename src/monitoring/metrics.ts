@@ -1,8 +1,10 @@
 // The Prometheus metrics. packaging/monitoring holds the alert rules and the dashboard that use them.
 import { Counter, Gauge, Registry } from 'prom-client';
 import type { EngineStatus } from '../engine/messages.js';
+import type { HistorySummary } from '../history/timeline.js';
 import { vmStates } from './assess.js';
-import type { Overview } from './overview.js';
+import type { Overview, VmOverview } from './overview.js';
+import type { Histories } from './read-histories.js';
 
 export const METRICS_CONTENT_TYPE = Registry.PROMETHEUS_CONTENT_TYPE;
 
@@ -91,8 +93,34 @@ const engineMetrics: readonly (readonly [name: string, help: string, read: Reade
   ],
 ];
 
+type HistoryReader = (history: HistorySummary) => number | null;
+
+/** The metrics of the history. They are the same on all nodes. */
+const historyMetrics: readonly (readonly [name: string, help: string, read: HistoryReader])[] = [
+  ['vm_failovers_total', 'Failovers of the VM', (h) => h.failovers],
+  ['vm_cold_boots_total', 'Cold boots of the VM', (h) => h.cold_boots],
+  [
+    'vm_last_failover_timestamp_seconds',
+    'When the VM last failed over',
+    (h) => scaled(h.last_failover?.time_ms, 1000),
+  ],
+  [
+    'vm_last_cold_boot_timestamp_seconds',
+    'When the VM last had a cold boot',
+    (h) => scaled(h.last_cold_boot?.time_ms, 1000),
+  ],
+  [
+    'vm_last_backup_timestamp_seconds',
+    'When the last backup of the VM ended',
+    (h) => scaled(h.last_backup?.time_ms, 1000),
+  ],
+];
+
 /** Formats an overview in the Prometheus text format. */
-export async function formatMetrics({ cluster, vms }: Overview): Promise<string> {
+export async function formatMetrics(
+  { cluster, vms }: Overview,
+  histories: Histories = new Map(),
+): Promise<string> {
   const registry = new Registry();
   const options = (name: string, help: string, ...labelNames: string[]) => ({
     name: `kemari_${name}`,
@@ -163,13 +191,20 @@ export async function formatMetrics({ cluster, vms }: Overview): Promise<string>
     }
   }
 
-  for (const [name, help, read] of engineMetrics) {
+  const add = (name: string, help: string, read: (vm: VmOverview) => ReturnType<Reader>): void => {
     const definition = options(name, help, 'vm');
     const metric = name.endsWith('_total') ? new Counter(definition) : new Gauge(definition);
-    for (const { resource: vm, local } of vms) {
-      const value = local.engine && read(local.engine);
-      if (value !== null && value !== undefined) metric.inc({ vm }, Number(value));
+    for (const vm of vms) {
+      const value = read(vm);
+      if (value !== null && value !== undefined) metric.inc({ vm: vm.resource }, Number(value));
     }
-  }
+  };
+  for (const [name, help, read] of historyMetrics)
+    add(name, help, ({ resource }) => {
+      const history = histories.get(resource);
+      return history && read(history);
+    });
+  for (const [name, help, read] of engineMetrics)
+    add(name, help, ({ local }) => local.engine && read(local.engine));
   return await registry.metrics();
 }

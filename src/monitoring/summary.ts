@@ -1,7 +1,9 @@
 import { printable } from '../common/printable.js';
+import { formatTimestamp } from '../common/timestamp.js';
+import { detailsOf, formatDuration } from '../history/describe.js';
+import type { HistorySummary } from '../history/timeline.js';
 import type { Hazard } from '../pacemaker/hazards.js';
 import type { WitnessStatus } from '../state/witness-attribute.js';
-import { formatTimestamp } from '../supervisor/model/status-attribute.js';
 import { describeMissingMedium } from './missing-media.js';
 import type { Protection, VmOverview } from './overview.js';
 
@@ -20,10 +22,27 @@ function witnessRows({ armed, host, reason, failover_waits }: WitnessStatus): [s
   ];
 }
 
+/** The later of the last failover and the last cold boot, and the last backup. */
+function historyRows(history: HistorySummary): [string, string | null][] {
+  const { last_failover: failover, last_cold_boot: boot, last_backup: backup, backup_age_ms = 0 } = history;
+  const start = (boot?.time_ms ?? -1) > (failover?.time_ms ?? -1) ? boot : failover;
+  return [
+    [
+      start === boot ? 'cold boot' : 'failed over',
+      start ? `${formatTimestamp(start.time_ms)} ${detailsOf(start)}` : null,
+    ],
+    [
+      'last backup',
+      backup ? `${formatTimestamp(backup.time_ms)}, ${formatDuration(backup_age_ms)} ago` : null,
+    ],
+  ];
+}
+
 /** Formats the protection of one VM, its state on each node, and its hazards. */
 export function summarize(
   { resource, protection }: Pick<VmOverview, 'resource' | 'protection'>,
   hazards: readonly Hazard[] = [],
+  history?: HistorySummary,
 ): string {
   const { reason, next_step, nodes, witness, pending_action, missing_media = [] } = protection;
   const rows: (readonly [string, string | null])[] = [
@@ -32,6 +51,7 @@ export function summarize(
     ['next step', next_step],
     ...nodes.map(({ node, role, status }) => [node, role === null ? status : `${role}, ${status}`] as const),
     ...(witness ? witnessRows(witness) : []),
+    ...(history ? historyRows(history) : []),
     ...missing_media.map((one) => ['CD-ROM', describeMissingMedium(one)] as const),
     ...nodes.map(
       ({ node, last_failure }) => ['last failure', last_failure && `${node}, ${last_failure}`] as const,

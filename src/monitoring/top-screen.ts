@@ -1,6 +1,6 @@
 // Lays out the screen of `kemari top`. Pure.
 import { printable } from '../common/printable.js';
-import { formatTimestamp } from '../supervisor/model/status-attribute.js';
+import { formatTimestamp } from '../common/timestamp.js';
 import type { Protection } from './overview.js';
 import type { Rates } from './rates.js';
 import { headline } from './summary.js';

@@ -24,6 +24,7 @@ import { whyNoColdStart } from './fencing/promotion-checks.js';
 import { FileSystemFreeze, requireFreezable } from './freeze/file-system-freeze.js';
 import { thawAttributes } from './freeze/thaw-reminder.js';
 import { decideMonitor, RECOVERABLE_REASONS, type MonitorVerdict } from './health/decide-monitor.js';
+import { HistoryKeeper } from './history/history-keeper.js';
 import { ConditionReporter } from './instance/condition-reporter.js';
 import { HazardReporter } from './instance/hazard-reporter.js';
 import type { InstanceParts } from './fencing/instance-parts.js';
@@ -49,6 +50,7 @@ export class Supervisor {
   readonly #witness: WitnessCoordinator;
   readonly #reporter: ConditionReporter;
   readonly #hazards: HazardReporter;
+  readonly #history: HistoryKeeper;
   readonly #avoider: PeerAvoider;
   readonly #promoter: Promoter;
   readonly #demoter: Demoter;
@@ -64,6 +66,7 @@ export class Supervisor {
     const coordinator = (this.#coordinator = new FencingCoordinator(instance));
     this.#reporter = new ConditionReporter(parts, state);
     this.#hazards = new HazardReporter(parts, state.replica);
+    this.#history = new HistoryKeeper(parts);
     this.#avoider = new PeerAvoider(parts, state);
     this.#settings = new SettingsReconciler(parts, state, witness);
     this.#promoter = new Promoter(instance);
@@ -75,10 +78,12 @@ export class Supervisor {
 
     store.on('tick', this.#onTick.bind(this));
     store.on('engine', this.#onEngineEvent.bind(this));
+    store.on('started', this.#history.noteStart.bind(this.#history));
     store.on('stale', state.refreshSoon.bind(state));
     store.on('refreshed', (engine) => {
       if (coordinator.isNeeded(engine)) store.watchFencing();
       this.#reporter.see(engine);
+      this.#history.see(this.#reporter.condition, engine);
       if (engine.state === 'empty') void this.#settings.checkDomain();
       witness.poke();
     });
@@ -120,6 +125,7 @@ export class Supervisor {
         const changes = await pendingChanges(paths);
         store.update({ pending: changes.length === 0 ? null : JSON.stringify(changes) });
       },
+      history: () => this.#history.exchange(),
       cib_file: () => watchCibFile(parts),
       cib_settings: async () => checkCibSettings(parts, await cibConfiguration()),
       degraded: () => deleteRecoveredEntries(launch.resource, RECOVERABLE_REASONS),
@@ -150,13 +156,20 @@ export class Supervisor {
         const plan = { mode, shutdown: now + shutdown_ms, end: now + timeout_ms };
         return { postponed: (await this.#demoter.demote(plan)) === 'postponed' };
       }
-      case 'stop':
+      case 'stop': {
+        const hasFailed = this.#parts.store.model.phase === 'lost';
         // The stop replaces the phase that tells of a failure.
         this.#reporter.reportFailure();
         await Promise.all([
           state.cleanup.discountPowerOff(state.local),
           this.#stopper.stop(request.shutdown_ms, request.shutdown_mode ?? 'acpi'),
         ]);
+        // A failover may be waiting for this stop.
+        if (!hasFailed) await this.#history.finish();
+        break;
+      }
+      case 'record-backup':
+        this.#history.noteBackup(request.cause);
         break;
       case 'force-boot':
         await state.queue.run(async () => {

@@ -21,15 +21,18 @@ export async function spawnPublisher(paths: ResourcePaths, env: Environment): Pr
 /** `kemari tell-disk`: the entry point of the background publisher. */
 export async function publishStateCommand(env: Environment): Promise<number> {
   // A start loads this module too, and must not wait for these.
-  const [{ publishStoppedState }, { reportPortsAfterProbe }, { answerDiskCheck }] = await Promise.all([
-    import('./publish-state.js'),
-    import('../choose-endpoints.js'),
-    import('./check-disks.js'),
-  ]);
+  const [{ publishStoppedState }, { reportPortsAfterProbe }, { answerDiskCheck }, { publishHistory }] =
+    await Promise.all([
+      import('./publish-state.js'),
+      import('../choose-endpoints.js'),
+      import('./check-disks.js'),
+      import('./publish-history.js'),
+    ]);
   await Promise.all([
     publishStoppedState(contextOf(env).paths, env, 'probe', monotonic() + actionBudget(env)),
     reportPortsAfterProbe(env),
     answerDiskCheck(contextOf(env).paths, env),
+    publishHistory(contextOf(env).paths, env),
   ]);
   return 0;
 }

@@ -47,6 +47,35 @@ export const monitoringCommands: readonly Command[] = [
       ),
   },
   {
+    name: 'history',
+    summary: 'List failovers, cold boots and other events',
+    description:
+      'List the failovers, moves, cold boots, periods without protection, backups and restores, the oldest first. Every online node shows the same events. The record of a VM keeps the last 50 events of each kind.',
+    kind: 'operator',
+    arguments: [{ name: 'resource', required: false, summary: 'Show only this resource' }],
+    options: [
+      {
+        name: 'since',
+        value: 'TIME',
+        summary: 'Omit earlier events: a duration such as 12h, or a local time',
+      },
+    ],
+    switches: [{ name: 'json', summary: 'Print the events as one JSON array' }],
+    examples: [
+      ['kemari history --since 24h', 'Show the last day of all VMs'],
+      ['kemari history vm1 --since 2027-01-31 --json', 'Show one VM as JSON'],
+    ],
+    run: async (env, given) =>
+      (await import('../history.js')).history(
+        {
+          resource: given.arguments[0],
+          since: given.options.get('since')?.at(-1),
+          json: given.switches.has('json'),
+        },
+        env,
+      ),
+  },
+  {
     name: 'top',
     summary: 'Show live graphs of the replication',
     description:

@@ -1,13 +1,13 @@
 // Tells the operator what to do when a guest does not boot, or a node gets no replica. Pure.
 import { eraOf } from '../../common/era.js';
 import type { StoreSummaries } from '../../common/store-summary.js';
+import { formatTimestamp } from '../../common/timestamp.js';
 import type { Candidate, CandidateDisk } from '../../config/candidate.js';
 import type { DurableState } from '../../state/durable-state.js';
 import { isNew } from '../../state/durable-transition.js';
 import type { BootEvidence } from '../../fencing/promotion/evidence.js';
 import { isNewer, mayHaveLostState } from '../../fencing/promotion/compare-states.js';
 import { waitForStores } from '../../fencing/promotion/device-stores.js';
-import { formatTimestamp } from '../model/status-attribute.js';
 import type { Advice } from './attributes.js';
 import {
   covers,

@@ -19,6 +19,7 @@ type Command =
       readonly shutdown_ms: number;
       readonly shutdown_mode?: ShutdownMode;
     }
+  | { readonly command: 'record-backup'; readonly cause: string }
   | { readonly command: 'health'; readonly sick: string | null }
   | { readonly command: 'host'; readonly trouble: string | null };
 

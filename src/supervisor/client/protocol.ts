@@ -36,6 +36,8 @@ export const supervisorRequest = v.variant('command', [
   v.strictObject({ ...envelope, command: v.literal('freeze') }),
   /** Thaws them. `was_frozen` is false if the time had expired. */
   v.strictObject({ ...envelope, command: v.literal('thaw') }),
+  /** Adds a completed backup to the history. */
+  v.strictObject({ ...envelope, command: v.literal('record-backup'), cause: v.string() }),
   /** Queries QEMU's run state. */
   v.strictObject({ ...envelope, command: v.literal('check'), timeout_ms: timeout }),
   /** Reports why a health check failed, or null if it passed. A demote discards all copies of an unhealthy guest. */

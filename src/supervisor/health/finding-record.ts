@@ -3,9 +3,9 @@ import * as v from 'valibot';
 import { wallClock } from '../../common/clock.js';
 import { writeDurably } from '../../common/durable-file.js';
 import { SerialQueue } from '../../common/serial-queue.js';
+import { formatTimestamp } from '../../common/timestamp.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { readRecord } from '../../state/read-record.js';
-import { formatTimestamp } from '../model/status-attribute.js';
 
 const record = v.object({
   /** The engine of the last finding, and its counter then. */

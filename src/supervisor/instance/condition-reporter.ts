@@ -1,6 +1,7 @@
 import { monotonic, wallClock } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { coded, formatCause } from '../../common/reason-code.js';
+import { formatTimestamp } from '../../common/timestamp.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { readSpec } from '../../state/launch.js';
 import { AgentWatch } from '../health/agent-watch.js';
@@ -13,7 +14,6 @@ import {
 } from '../model/condition.js';
 import { canCheckGuest } from '../health/output-flow.js';
 import type { ResourceState } from './resource-state.js';
-import { formatTimestamp } from '../model/status-attribute.js';
 import type { SupervisorParts } from '../cluster/parts.js';
 
 /**

@@ -45,18 +45,21 @@ export class EarlyResume {
   /**
    * Resumes the guest if it was handed over.
    * @param record saves `since` for a later supervisor
+   * @returns the status from before the resume, or undefined if there was no guest to resume
    * @throws AgentError if the resume fails. The guest then waits for the promote.
    */
-  async begin(session: EngineSession, record: () => Promise<void>): Promise<void> {
+  async begin(session: EngineSession, record: () => Promise<void>): Promise<EngineStatus | undefined> {
     const engine = await session.status();
     const durable = this.#stateStore.known();
     const begun = nextGeneration(engine, durable);
-    if (engine.state !== 'handed-over' || engine.generation <= durable.outdated_through || !begun) return;
+    if (engine.state !== 'handed-over' || engine.generation <= durable.outdated_through || !begun)
+      return undefined;
     await this.markPending(record);
     await resumeGuest(session, this.#stateStore, begun, limits.engine_command_ms, {
       connections: engine.peer.connections,
     });
     this.#log.info({ mode: 'hot', ...begun }, 'resumed the guest after the switchover');
+    return engine;
   }
 
   /** Call this right before the guest resumes. @param record see {@link begin} */

@@ -4,9 +4,9 @@ import { elide } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import { printable } from '../../common/printable.js';
 import { coded, optionalCause, type CodedProblem, type Problem } from '../../common/reason-code.js';
+import { formatTimestamp } from '../../common/timestamp.js';
 import { errorOf } from '../../engine/errors.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
-import { formatTimestamp } from './status-attribute.js';
 import { deriveProtection, primaryConditions } from './protection.js';
 
 /** `unready` describes a complete replica that cannot be promoted. */

@@ -28,6 +28,8 @@ export function desiredAttributes(model: Model, score: string | null, now: numbe
     protection: isHeld ? undefined : protection,
     ...journalAttributes(model),
     sync_points: model.sync_points,
+    history: model.history,
+    host_warning: isActive(model) ? model.host_warning : model.host_warning && null,
     pending: isActive(model) ? model.pending : model.pending && null,
     silent_link: witness === undefined ? undefined : silentLink(model, isHeld),
     hang_report: isActive(model) ? model.hang_report : model.hang_report && null,

@@ -90,6 +90,7 @@ export interface Model {
   readonly disk_claim?: string;
   readonly forced_boot?: string;
   readonly settings?: string;
+  readonly history?: string;
   /** See `fencing/hung-primary.ts`. */
   readonly hang_report?: string | null;
   readonly takeover_offer?: { readonly value: string; readonly until: number };
@@ -132,6 +133,8 @@ export interface Model {
   /** When the supervisor last noticed a change of the CIB's configuration, and the wall-clock time of Pacemaker's file. */
   readonly cib_change?: { readonly at: number; readonly mtime_ms: number };
   readonly protected_at?: number | undefined;
+  /** When the history last got an event, or a reason to fetch those of the other nodes. */
+  readonly history_at?: number;
 }
 
 /** A new supervisor may have missed a probe. */

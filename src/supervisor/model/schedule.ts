@@ -7,6 +7,11 @@ export const STALL_POLL_MS = 525;
 /** A status request is late after this time. A data thread that is inactive for as long is checked more often. */
 export const SUSPICION_MS = 325;
 
+/** A new event waits this long for its record. The cluster then knows its cause. */
+const HISTORY_DELAY_MS = 2000;
+/** How often a node copies the events of the others. */
+const HISTORY_POLL_MS = 60_000;
+
 /** The last run of a job. Both times are -Infinity before the first. */
 export interface Run {
   readonly began_at: number;
@@ -160,6 +165,10 @@ export const SCHEDULE = {
   pending: whenQuiet(({ observation }, last) =>
     observation?.engine ? last.ended_at + limits.pending_check_ms : Infinity,
   ),
+  history: whenQuiet(({ started_at, history_at = started_at }, last) => {
+    const poll = after(started_at, last, HISTORY_POLL_MS);
+    return last.began_at <= history_at ? Math.min(history_at + HISTORY_DELAY_MS, poll) : poll;
+  }),
   cib_file: everyTick,
   /** A change of the configuration can delete the added settings. While there is none, the interval doubles each time. */
   cib_settings: whenQuiet(({ started_at, cib_change }, last) => {

@@ -1,3 +1,4 @@
+import { formatTimestamp } from '../../common/timestamp.js';
 import { guestStates, isPausedForPeer, type EngineStatus, type GuestState } from '../../engine/messages.js';
 import type { ReplicationState } from '../../state/durable-state.js';
 
@@ -80,9 +81,4 @@ export function awaitsPromotion(statuses: readonly string[]): boolean {
 /** Uses a timestamp, as crm_mon does. An elapsed time would need a CIB write every second. */
 function since(moment: number | undefined): string {
   return moment === undefined ? '' : ` since ${formatTimestamp(moment)}`;
-}
-
-/** Formats Unix milliseconds as `2026-01-02 03:04:05Z`. */
-export function formatTimestamp(moment: number): string {
-  return new Date(moment).toISOString().replace('T', ' ').replace(/\.\d+/, '');
 }

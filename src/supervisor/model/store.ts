@@ -1,7 +1,18 @@
 import { EventEmitter } from 'node:events';
 import { monotonic } from '../../common/clock.js';
 import type { EngineEvent, EngineStatus } from '../../engine/messages.js';
+import type { NodeState } from '../../state/attribute.js';
 import { initialModel, isActive, isCibHeld, type Model, type Operation } from './model.js';
+
+/** How the guest has come to run on this node. */
+export type GuestStart =
+  /** `states` are those of all nodes before the boot. */
+  | {
+      readonly kind: 'cold-boot';
+      readonly states: readonly Pick<NodeState, 'generation' | 'owner' | 'sync'>[];
+    }
+  /** `heard_at` is the time of the last message from the old primary. */
+  | { readonly kind: 'failover' | 'move'; readonly from: string | null; readonly heard_at: number };
 
 interface Events {
   /** The model has changed. */
@@ -13,6 +24,7 @@ interface Events {
   /** A refresh has updated the observation. */
   refreshed: [EngineStatus];
   engine: [EngineEvent];
+  started: [GuestStart];
 }
 
 /** Owns the model. A part of the supervisor reaches the parts above it only by an update or an event. */

@@ -153,8 +153,9 @@ export class Promoter {
   resumeEarly(): void {
     const { local, earlyResume } = this.#state;
     this.#state.enqueue(async () => {
-      if (this.#parts.store.isActive && local.session)
-        await earlyResume.begin(local.session, () => local.record());
+      if (!this.#parts.store.isActive || !local.session) return;
+      const engine = await earlyResume.begin(local.session, () => local.record());
+      if (engine) this.#noteResume(engine, monotonic());
     });
   }
 
@@ -171,11 +172,13 @@ export class Promoter {
       try {
         const snapshot = queryFailover(this.#parts);
         const engine = await local.observe(this.#state.requireSession());
+        const seen_at = monotonic();
         const decision = this.#decide(engine, await stateStore.saveAfter(engine));
         if (engine.state !== 'in-sync' || decision.kind !== 'hot') return false;
         const unfenced = await this.#verifyExclusive(decision, engine, snapshot);
         await earlyResume.markPending(() => local.record());
         await this.#resume(engine, decision, unfenced, limits.engine_command_ms);
+        this.#noteResume(engine, seen_at);
         this.#logPromotion(decision, unfenced);
         this.#state.health.forget();
         return true;
@@ -184,6 +187,13 @@ export class Promoter {
         this.#state.refreshSoon();
       }
     });
+  }
+
+  /** @param engine the status from before the resume. A parked guest has not left this node. */
+  #noteResume({ state, peer }: EngineStatus, seen_at: number): void {
+    if (state === 'parked') return;
+    const kind = state === 'handed-over' ? 'move' : 'failover';
+    this.#parts.store.emit('started', { kind, from: peer.node, heard_at: seen_at - peer.silence_ms });
   }
 
   #logPromotion({ kind: mode, generation }: Start, unfenced: string | undefined): void {
@@ -199,6 +209,7 @@ export class Promoter {
     const snapshot = queryCluster(this.#parts, 'others', { max_ms });
     const wasPending = await this.#state.endEarlyResume();
     const engine = await this.#state.local.observe(session);
+    const seen_at = monotonic();
     // If the guest already runs, do not wait for a state write.
     const durable = engine.role === 'primary' ? stateStore.known() : await stateStore.saveAfter(engine);
     const isAnswered = engine.state !== 'empty' || (await this.#state.bootWatch.query());
@@ -214,8 +225,11 @@ export class Promoter {
     if (this.#isCold) await this.#state.bootWatch.gate.claimant.acquire();
     const unfenced = await this.#verifyExclusive(decision, engine, snapshot);
     const timeoutMs = Math.max(deadline - monotonic(), 1);
-    if (mode === 'hot') await this.#resume(engine, decision, unfenced, timeoutMs);
-    else {
+    if (mode === 'hot') {
+      await this.#resume(engine, decision, unfenced, timeoutMs);
+      this.#noteResume(engine, seen_at);
+    } else {
+      const states = [durable, ...this.#state.bootWatch.peers.values()].filter((one) => one !== undefined);
       await stateStore
         .beginGeneration({ generation, sync, journal: undefined }, () =>
           session.promote('cold', generation, timeoutMs),
@@ -226,6 +240,7 @@ export class Promoter {
             ? new AgentError('refused', error.message, { cause: error })
             : error;
         });
+      this.#parts.store.emit('started', { kind: 'cold-boot', states });
     }
     this.#logPromotion(decision, unfenced);
     return mode;
