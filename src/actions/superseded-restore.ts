@@ -14,7 +14,7 @@ import {
 
 export interface SupersedingEvidence {
   readonly me: string;
-  readonly restore: UnfinishedRestore;
+  readonly restore: Pick<UnfinishedRestore, 'generation' | 'is_running'>;
   /** The generation in the local state.json. */
   readonly generation: number;
   readonly peers: NodeStates;

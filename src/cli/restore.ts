@@ -10,6 +10,7 @@ export async function restoreCommand(
   given: {
     readonly resource: string;
     readonly directory: string;
+    readonly selected: readonly string[];
     readonly force: boolean;
     readonly json: boolean;
   },
@@ -18,12 +19,13 @@ export async function restoreCommand(
   const directory = absolute(given.directory);
   requireRoot('restore');
   const vm = await readConfiguredVm(given.resource, env);
-  const { backup, disks } = await withProgress((report, signal) =>
-    restore(vm, { directory, force: given.force, signal }, report),
+  const { backup, disks, kept } = await withProgress((report, signal) =>
+    restore(vm, { directory, selected: given.selected, force: given.force, signal }, report),
   );
   const [{ resource }, { node }, { time }] = [vm.paths, vm, backup];
   const text = [
     `Restored ${disks.join(', ')} of ${resource} to the state of ${time}.`,
+    ...(kept.length > 0 ? [`Left ${kept.join(', ')} unchanged.`] : []),
     `To boot the guest on ${node}, run: pcs resource enable ${vm.clone}`,
   ].join('\n');
   writeAll(1, `${given.json ? JSON.stringify({ resource, node, time, disks }) : text}\n`);

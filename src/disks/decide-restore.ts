@@ -2,8 +2,6 @@
 import { startEra } from '../common/era.js';
 import type { RecordedRole } from '../pacemaker/cluster-view.js';
 import type { NodeStates } from '../state/attribute.js';
-import type { NamedDisk } from './configured-vm.js';
-import type { Manifest } from './manifest.js';
 
 export interface RestoreEvidence {
   readonly resource: string;
@@ -63,21 +61,4 @@ export function decideRestore(evidence: RestoreEvidence): RestoreDecision {
     kind: 'refuse',
     reason: `generation ${newest} of ${resource} is too high: start ${absent.join(', ')}`,
   };
-}
-
-/** Returns why the backup does not fit the configured VM, if it does not. */
-export function whyBackupDiffers(
-  backup: Pick<Manifest, 'vm_uuid' | 'disks'>,
-  { uuid, disks }: { readonly uuid: string; readonly disks: readonly Pick<NamedDisk, 'name'>[] },
-  force: boolean,
-): string | undefined {
-  if (backup.vm_uuid !== uuid && !force)
-    return `the backup belongs to VM ${backup.vm_uuid}, not ${uuid}: choose a backup of this VM, or add --force to restore it anyway`;
-  const names = (of: readonly Pick<NamedDisk, 'name'>[]) =>
-    of
-      .map(({ name }) => name)
-      .sort()
-      .join(', ');
-  if (names(backup.disks) === names(disks)) return undefined;
-  return `the backup has the disks [${names(backup.disks)}], but the VM has [${names(disks)}]: install the backup's domain.xml on all nodes`;
 }

@@ -24,29 +24,29 @@ import { syncPointsAttribute } from '../supervisor/boot/attributes.js';
 import { readXmlForBackup } from './backup-xml.js';
 import { checkStorage } from './check-storage.js';
 import { engineOf, type ConfiguredVm, type NamedDisk } from './configured-vm.js';
-import { decideRestore, whyBackupDiffers } from './decide-restore.js';
+import { decideRestore } from './decide-restore.js';
 import { requireOwnDisks } from '../ownership/find-owner.js';
+import { checkKeptDisks } from './kept-disks.js';
 import { DOMAIN_FILE, type Manifest } from './manifest.js';
 import { awaitMergesEnded } from './merge-journal.js';
 import { isActiveHere, peerStates, publishState } from './node-states.js';
 import type { Reporter } from './reporter.js';
+import { namesOf, selectDisks, type RestoreRequest, type Selection } from './select-disks.js';
 import { StoredBackup } from './stored-backup.js';
-import { checkTarget, createMissingImage, writeImage } from './write-image.js';
+import { checkTarget, createMissingImage, writeImages } from './write-image.js';
 
-export interface RestoreOptions {
-  /** An absolute path. */
-  readonly directory: string;
-  /** Accept the backup of a VM with another UUID. */
-  readonly force: boolean;
+export interface RestoreOptions extends RestoreRequest {
   readonly signal: AbortSignal;
 }
 
 export interface Restored {
   readonly backup: Manifest;
   readonly disks: readonly string[];
+  /** The writable disks that were not selected. */
+  readonly kept: readonly string[];
 }
 
-/** Overwrites the writable disks of a stopped VM and makes this node the one that boots it. @throws AgentError */
+/** Overwrites the selected disks of a stopped VM and makes this node the one that boots it. @throws AgentError */
 export async function restore(
   vm: ConfiguredVm,
   options: RestoreOptions,
@@ -54,25 +54,30 @@ export async function restore(
 ): Promise<Restored> {
   const backup = await StoredBackup.open(options.directory);
   try {
-    const disks = await checkRestore(vm, backup, options, report);
-    await writeDisks(vm, backup, disks, options.signal, report);
-    return { backup: backup.manifest, disks: disks.map(({ name }) => name) };
+    const { manifest } = backup;
+    const selection = selectDisks(
+      manifest,
+      { resource: vm.paths.resource, uuid: vm.vm.uuid, disks: vm.disks },
+      options,
+    );
+    if ('reason' in selection) throw new AgentError('refused', selection.reason);
+    await checkRestore(vm, backup, selection, options.signal, report);
+    await writeDisks(vm, backup, selection, options.signal, report);
+    return { backup: manifest, disks: namesOf(selection.restored), kept: namesOf(selection.kept) };
   } finally {
     await backup.close();
   }
 }
 
-/** Changes nothing. @returns the disks to write @throws AgentError refused */
+/** Changes nothing. @throws AgentError refused */
 async function checkRestore(
   vm: ConfiguredVm,
   backup: StoredBackup,
-  { force, signal }: RestoreOptions,
+  { restored: disks, kept }: Selection<NamedDisk>,
+  signal: AbortSignal,
   report: Reporter,
-): Promise<NamedDisk[]> {
+): Promise<void> {
   const { manifest, xml } = backup;
-  const differs = whyBackupDiffers(manifest, { uuid: vm.vm.uuid, disks: vm.disks }, force);
-  if (differs !== undefined) throw new AgentError('refused', differs);
-  const disks = vm.disks.filter(({ read_only }) => !read_only);
   const checkTargets = async () => {
     await requireOwnDisks({ ...vm, resource: vm.paths.resource }, vm.vm);
     for (const disk of disks) {
@@ -82,7 +87,7 @@ async function checkRestore(
     }
   };
   // The verification can take hours, so the quick checks run before and after it.
-  const { absent } = await awaitClaim(vm, signal);
+  const { absent } = await awaitClaim(vm, kept, signal);
   if (disks.some(({ is_replicated }) => is_replicated))
     for (const peer of absent)
       report.warn(
@@ -91,24 +96,22 @@ async function checkRestore(
   await checkTargets();
   if (xml?.equals(await readXmlForBackup(vm.values.config)) === false)
     report.warn(`${vm.values.config} differs from ${DOMAIN_FILE} in the backup and stays unchanged`);
-  const names = disks.map(({ name }) => name);
-  await backup.verify(names, signal, report);
+  await backup.verify(namesOf(disks), signal, report);
   await checkTargets();
-  return disks;
 }
 
 async function writeDisks(
   vm: ConfiguredVm,
   backup: StoredBackup,
-  disks: readonly NamedDisk[],
+  { restored: disks, kept }: Selection<NamedDisk>,
   signal: AbortSignal,
   report: Reporter,
 ): Promise<void> {
   const { paths } = vm;
-  const claim = await awaitClaim(vm, signal);
+  const claim = await awaitClaim(vm, kept, signal);
   if (signal.aborted) throw new AgentError('refused', 'cancelled');
   const isRepeated = isRestoreIncomplete(paths);
-  await markRestoreIncomplete(paths, claim.generation);
+  await markRestoreIncomplete(paths, claim.generation, namesOf(kept));
   // A start that began before the marker existed has not seen it.
   if (await isActiveHere(vm)) {
     if (!isRepeated) await clearRestoreMarker(paths);
@@ -125,14 +128,9 @@ async function writeDisks(
     // If a restore on another node supersedes this one, a resync must replace the half-restored data.
     const replicated = disks.filter(({ is_replicated }) => is_replicated);
     await permitOverwrite(paths, engineOf(vm), replicated);
-    const total = targets.reduce((sum, { image }) => sum + image.bytes, 0);
-    let done = 0;
-    for (const { image, ...disk } of targets) {
-      await writeImage(image, disk, signal, (share) => {
-        report.progress('Restoring', done + share * image.bytes, total);
-      });
-      done += image.bytes;
-    }
+    await writeImages(targets, signal, (done, total) => {
+      report.progress('Restoring', done, total);
+    });
     // Below the point of another copy, the restored disk would look like a rollback.
     const points = await syncPointsAttribute.query(paths.resource);
     for (const { name, source } of replicated) {
@@ -159,18 +157,21 @@ interface Claim {
 }
 
 /** A node that repeats a failed start clears its history at any time, so the operator cannot avoid the probe that follows. */
-async function awaitClaim(vm: ConfiguredVm, signal: AbortSignal): Promise<Claim> {
+async function awaitClaim(vm: ConfiguredVm, kept: readonly NamedDisk[], signal: AbortSignal): Promise<Claim> {
   const deadline = monotonic() + limits.restore_probe_wait_ms;
   for (;;) {
-    const claim = await planClaim(vm);
+    const claim = await planClaim(vm, kept);
     if (!('reason' in claim)) return claim;
     if (signal.aborted || monotonic() >= deadline) throw new AgentError('refused', claim.reason);
     await sleep(limits.restore_probe_poll_ms);
   }
 }
 
-/** Checks that the VM is stopped everywhere. Changes nothing. @returns the claim, or the reason to wait */
-async function planClaim(vm: ConfiguredVm): Promise<Claim | { readonly reason: string }> {
+/** Checks that the VM is stopped everywhere, and that `kept` loses no writes. Changes nothing. @returns the claim, or the reason to wait */
+async function planClaim(
+  vm: ConfiguredVm,
+  kept: readonly NamedDisk[],
+): Promise<Claim | { readonly reason: string }> {
   const { paths, node } = vm;
   const { resource } = paths;
   await requireNoRunningRestore(paths);
@@ -199,6 +200,7 @@ async function planClaim(vm: ConfiguredVm): Promise<Claim | { readonly reason: s
   });
   if (decision.kind === 'refuse') throw new AgentError('refused', decision.reason);
   if (decision.kind === 'wait') return decision;
+  await checkKeptDisks(vm, kept, peers, constraint);
   const { generation, absent } = decision;
   const unfinished = { owner: node, generation, engine_id: RESTORE_IN_PROGRESS };
   return {

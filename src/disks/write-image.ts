@@ -20,6 +20,15 @@ const CALIBRATION_ERROR = 'Unable to get accurate CPU usage';
 const CALIBRATION_RETRIES = 20;
 const SECTOR_BYTES = 512;
 
+export interface SourceImage {
+  /** A `json:` name that states the format. */
+  readonly source: string;
+  readonly bytes: number;
+}
+
+/** `is_new` means that the disk's image was never written. */
+export type TargetDisk = NamedDisk & { readonly is_new: boolean };
+
 /** The path of an image file that does not exist yet. */
 function missingFile(disk: NamedDisk): string | undefined {
   const file = imageFileOf(disk);
@@ -80,14 +89,26 @@ export async function createMissingImage(disk: NamedDisk, bytes: number): Promis
   return true;
 }
 
-/**
- * Overwrites the whole disk in place. `is_new` means that its image was never written.
- * @param image its `source` is a `json:` name that states the format
- * @throws AgentError refused
- */
+/** Writes each disk's `image` to it. @throws AgentError refused */
+export async function writeImages(
+  targets: readonly (TargetDisk & { readonly image: SourceImage })[],
+  signal: AbortSignal,
+  onProgress: (done_bytes: number, total_bytes: number) => void,
+): Promise<void> {
+  const total = targets.reduce((sum, { image }) => sum + image.bytes, 0);
+  let done = 0;
+  for (const { image, ...disk } of targets) {
+    await writeImage(image, disk, signal, (share) => {
+      onProgress(done + share * image.bytes, total);
+    });
+    done += image.bytes;
+  }
+}
+
+/** Overwrites the whole disk in place. @throws AgentError refused */
 export async function writeImage(
-  image: { readonly source: string; readonly bytes: number },
-  disk: NamedDisk & { readonly is_new: boolean },
+  image: SourceImage,
+  disk: TargetDisk,
   signal: AbortSignal,
   onProgress: (share: number) => void,
 ): Promise<void> {

@@ -12,12 +12,16 @@ import { identify, isAlive } from '../common/process-identity.js';
 const marker = v.object({
   generation: v.number(),
   process: v.optional(v.object({ pid: v.number(), start_time: v.number() })),
+  /** Absent up to release 0.8.0, which restores all disks. */
+  kept: v.optional(v.array(v.string())),
 });
 
 export interface UnfinishedRestore {
   /** The generation of the restored disks, if the marker records it. */
   readonly generation: number | undefined;
   readonly is_running: boolean;
+  /** The writable disks that the restore leaves unchanged. Every other one may be partly written. */
+  readonly kept: readonly string[];
 }
 
 function markerOf({ state_dir }: ResourcePaths): string {
@@ -37,13 +41,18 @@ export async function readUnfinishedRestore(paths: ResourcePaths): Promise<Unfin
   return {
     generation: found?.generation,
     is_running: found?.process !== undefined && isAlive(found.process),
+    kept: found?.kept ?? [],
   };
 }
 
-/** Records that this process restores the disks as `generation`. */
-export async function markRestoreIncomplete(paths: ResourcePaths, generation: number): Promise<void> {
+/** Records that this process restores all writable disks except `kept` as `generation`. */
+export async function markRestoreIncomplete(
+  paths: ResourcePaths,
+  generation: number,
+  kept: readonly string[],
+): Promise<void> {
   await mkdirDurably(paths.state_dir, 0o700);
-  const record = { generation, process: identify(process.pid) };
+  const record = { generation, process: identify(process.pid), kept };
   await writeDurably(markerOf(paths), `${JSON.stringify(record)}\n`, 0o600);
 }
 

@@ -3,7 +3,7 @@ import { supersedingNode, type SupersedingEvidence } from '../../src/actions/sup
 import { parseRate } from '../../src/cli/rate-option.js';
 import { decideStorage, type StorageEvidence } from '../../src/disks/check-storage.js';
 import { decideInvalidate, type InvalidateEvidence } from '../../src/disks/decide-invalidate.js';
-import { decideRestore, whyBackupDiffers, type RestoreEvidence } from '../../src/disks/decide-restore.js';
+import { decideRestore, type RestoreEvidence } from '../../src/disks/decide-restore.js';
 import type { RecordedRole } from '../../src/pacemaker/cluster-view.js';
 import { parseNodeState } from '../../src/state/attribute.js';
 
@@ -151,15 +151,6 @@ test.each<[string, Partial<StorageEvidence>, string]>([
 ])('storage: %s', (_, given, expected) => {
   const base = { path: '/srv/vm/vda.img', mount: '/', configured: [], recorded: undefined };
   expect(decideStorage({ ...base, found: 'directory', ...given }).kind).toBe(expected);
-});
-
-test('--force accepts the backup of another VM, but not other disks', () => {
-  const backup = { vm_uuid: 'a', disks: ['vda', 'nvram'].map((name) => ({ name, bytes: 1 })) };
-  const disks = [{ name: 'nvram' }, { name: 'vda' }];
-  expect(whyBackupDiffers(backup, { uuid: 'a', disks }, false)).toBeUndefined();
-  expect(whyBackupDiffers(backup, { uuid: 'b', disks }, false)).toMatch(/belongs to VM a/);
-  expect(whyBackupDiffers(backup, { uuid: 'b', disks }, true)).toBeUndefined();
-  expect(whyBackupDiffers(backup, { uuid: 'a', disks: disks.slice(1) }, true)).toMatch(/the VM has \[vda\]/);
 });
 
 test('--rate takes whole MiB/s', () => {

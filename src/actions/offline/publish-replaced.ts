@@ -5,6 +5,7 @@ import { attributeName } from '../../common/node-attributes.js';
 import type { Environment, ResourcePaths } from '../../common/paths.js';
 import { readVm } from '../../config/read-config.js';
 import { isBlank, replicatedDisks } from '../../config/replicated-disks.js';
+import type { DiskSource } from '../../domain/disk-source.js';
 import { readParameters } from '../../pacemaker/parameters.js';
 import { deletePrivateAttribute, queryAttributes, setPrivateAttribute } from '../../pacemaker/tools.js';
 import { parseNodeState } from '../../state/attribute.js';
@@ -48,10 +49,17 @@ export async function findChangedImage(
   const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
   const replicated = replicatedDisks(vm, values);
   for (const disk of vm.disks) {
-    const closed = copies.find(({ name }) => name === disk.name)?.closed_mtime_ns ?? null;
-    if (closed === null || disk.source.kind !== 'local' || !replicated.has(disk.name)) continue;
-    const found = await stat(disk.source.path, { bigint: true });
-    if (found.isFile() && found.mtimeNs !== BigInt(closed) && !(await isBlank(disk))) return disk.name;
+    if (!replicated.has(disk.name)) continue;
+    const copy = copies.find(({ name }) => name === disk.name);
+    if ((await hasChangedSinceClose(copy, disk.source)) && !(await isBlank(disk))) return disk.name;
   }
   return undefined;
+}
+
+/** Whether an image file has changed since the engine closed it cleanly. @throws the error of stat(2) */
+export async function hasChangedSinceClose(copy: DiskCopy | undefined, source: DiskSource): Promise<boolean> {
+  const closed = copy?.closed_mtime_ns ?? null;
+  if (closed === null || source.kind !== 'local') return false;
+  const found = await stat(source.path, { bigint: true });
+  return found.isFile() && found.mtimeNs !== BigInt(closed);
 }

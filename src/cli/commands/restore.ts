@@ -13,11 +13,22 @@ export const restoreCommands: readonly Command[] = [
       { name: 'resource', required: true, summary: 'Resource that is stopped on all nodes' },
       { name: 'directory', required: true, summary: 'Directory written by kemari backup' },
     ],
+    options: [
+      {
+        name: 'disk',
+        value: 'NAME',
+        summary:
+          'Restore only this disk, such as vda, nvram or tpm. May be repeated. Run the command on the node that ran the guest last',
+      },
+    ],
     switches: [
       { name: 'force', summary: 'Accept the backup of a VM with another UUID. The data of this VM is lost' },
       json,
     ],
-    examples: [['kemari restore vm1 /backup/vm1-monday', 'Run after pcs resource disable vm1-clone --wait']],
+    examples: [
+      ['kemari restore vm1 /backup/vm1-monday', 'Run after pcs resource disable vm1-clone --wait'],
+      ['kemari restore vm1 /backup/vm1-monday --disk vda', 'Keep the current data of all other disks'],
+    ],
     codes: [
       [0, 'The disks are restored.'],
       [1, 'The restore was refused or failed.'],
@@ -27,6 +38,7 @@ export const restoreCommands: readonly Command[] = [
         {
           resource: given.arguments[0] ?? '',
           directory: given.arguments[1] ?? '',
+          selected: given.options.get('disk') ?? [],
           force: given.switches.has('force'),
           json: given.switches.has('json'),
         },
