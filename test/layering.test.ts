@@ -59,6 +59,18 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   ],
   monitoring: ['history', 'supervisor', 'state', 'engine', 'pacemaker', 'common'],
   selftest: ['config', 'resolve', 'host', 'domain', 'pacemaker', 'common'],
+  trial: [
+    'disks',
+    'actions',
+    'state',
+    'engine',
+    'config',
+    'resolve',
+    'host',
+    'domain',
+    'pacemaker',
+    'common',
+  ],
   libvirt: [
     ...['monitoring', 'actions', 'supervisor', 'state', 'engine'],
     ...['config', 'host', 'domain', 'pacemaker', 'common'],
@@ -67,6 +79,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
     'history',
     'ownership',
     'selftest',
+    'trial',
     'libvirt',
     'witness',
     'disks',
@@ -219,6 +232,7 @@ test('only the listed modules spawn processes', async () => {
     'supervisor/boot/start-check.ts',
     'supervisor/client/start-supervisor.ts',
     'supervisor/syslog.ts',
+    'trial/engine.ts',
   ]);
 });
 

@@ -58,7 +58,7 @@ export function imageFileOf({ source }: Pick<NamedDisk, 'source'>): string | und
 }
 
 /** The directories of the ocf:heartbeat:Filesystem resources. */
-function clusterMountPoints(configuration: Element): string[] {
+export function clusterMountPoints(configuration: Element): string[] {
   return descendants(configuration, 'primitive')
     .filter(({ attributes }) => attributes.get('type') === 'Filesystem')
     .flatMap((primitive) => pairsOf(primitive, 'instance_attributes').get('directory') ?? []);

@@ -28,6 +28,7 @@ export interface AcceptedGenerations extends GenerationRange {
 /**
  * Starts the engine in its own session, so that the guest survives a supervisor crash. Output goes to a file, because a
  * broken pipe would kill the engine.
+ * @param launcher a command that executes the engine in its own process, such as unshare(1)
  * @throws AgentError missing-requirement
  */
 export async function startEngine(
@@ -35,6 +36,7 @@ export async function startEngine(
   { first, last, outdated_through }: AcceptedGenerations,
   paths: ResourcePaths,
   logLevel: string,
+  launcher: readonly string[] = [],
 ): Promise<EngineChild> {
   await rm(paths.engine_socket, { force: true });
   const log = openLog(paths.engine_log);
@@ -44,7 +46,8 @@ export async function startEngine(
       ...['--log-level', logLevel, '--outdated-through', String(outdated_through)],
       ...['--accept-first', String(first), '--accept-last', String(last)],
     ];
-    const child = execa(executable, ['--spec', paths.spec, ...settings], {
+    const [program, ...words] = [...launcher, executable];
+    const child = execa(program, [...words, '--spec', paths.spec, ...settings], {
       detached: true,
       cleanup: false,
       reject: false,
@@ -59,7 +62,7 @@ export async function startEngine(
     if (!identity) {
       const { code } = await child;
       if (code === undefined) throw await ended;
-      throw new AgentError('missing-requirement', `${executable} cannot be run (${code}): reinstall Kemari`);
+      throw new AgentError('missing-requirement', `${program} cannot be run (${code}): reinstall Kemari`);
     }
     child.unref();
     return { identity, log_offset: offset, ended };

@@ -15,12 +15,17 @@ export const resolveUuid: Resolver = (domain, result) => {
   result.changed(element, smbios ? `copied UUID ${uuid} from <sysinfo>` : `generated UUID ${uuid}`);
 };
 
-/** Adds missing MAC addresses from QEMU's range. */
+/** An address from QEMU's range. */
+export function randomMacAddress(): string {
+  return `52:54:00${randomBytes(3).toString('hex').replace(/../g, ':$&')}`;
+}
+
+/** Adds missing MAC addresses. */
 export const resolveMacAddresses: Resolver = (domain, result) => {
   for (const nic of findAll(domain, 'devices/interface')) {
     const mac = find(nic, 'mac') ?? nic.addChild('mac');
     if (mac.attributes.has('address')) continue;
-    const address = `52:54:00${randomBytes(3).toString('hex').replace(/../g, ':$&')}`;
+    const address = randomMacAddress();
     mac.setAttribute('address', address);
     result.changed(mac, `generated MAC address ${address}`);
   }

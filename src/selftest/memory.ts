@@ -1,15 +1,10 @@
 // The memory that `kemari selftest --pause` needs. Swap does not count, because the kernel would swap out running guests. Pure.
 import { AgentError } from '../common/error.js';
-
-/** What the running VMs keep for their buffers. The measurement stops if less remains. */
-const RESERVE_MIB = 1024;
-/** Each of the two instances needs this much beyond the guest's RAM, and a share of that RAM for caches and page tables. */
-const PROCESS_MIB = 256;
-const OVERHEAD_SHARE = 1 / 16;
+import { RESERVE_MIB, instanceMib } from '../host/memory-needs.js';
 
 /** @throws AgentError missing-requirement unless the host can hold a primary and a secondary of this size */
 export function requireMemory(memory_mib: number, available_mib: number): void {
-  const needed_mib = Math.ceil(2 * (memory_mib * (1 + OVERHEAD_SHARE) + PROCESS_MIB) + RESERVE_MIB);
+  const needed_mib = Math.ceil(2 * instanceMib(memory_mib) + RESERVE_MIB);
   if (available_mib >= needed_mib) return;
   throw new AgentError(
     'missing-requirement',

@@ -42,6 +42,12 @@ export const internalCommands: readonly Command[] = [
     run: async (env, given) => (await import('../verify.js')).relayDigests(given.arguments[0] ?? '', env),
   },
   {
+    name: 'relay-display',
+    summary: 'Connect standard input and output to the display of a trial VM',
+    kind: 'internal',
+    run: async () => (await import('../../trial/display.js')).relayDisplay(),
+  },
+  {
     name: 'relay-drill',
     summary: 'Answer the requests of kemari drill',
     kind: 'internal',

@@ -45,4 +45,39 @@ export const restoreCommands: readonly Command[] = [
         env,
       ),
   },
+  {
+    name: 'try-backup',
+    summary: 'Boot a backup as an isolated trial VM',
+    description:
+      'Verify a backup, copy its disks, and boot them as a trial VM on this host. The trial VM has its own UUID and MAC addresses, and no network. The original VM keeps running. The command connects the terminal to the serial console. Ctrl-] or a power-off of the guest removes the trial VM, and all changes to its disks are lost.',
+    kind: 'operator',
+    arguments: [{ name: 'directory', required: true, summary: 'Directory written by kemari backup' }],
+    options: [
+      {
+        name: 'storage',
+        value: 'DIRECTORY',
+        summary: "Where to keep the trial VM's disks; the default is /var/tmp",
+      },
+    ],
+    switches: [
+      {
+        name: 'keep-macs',
+        summary: "Use the original's MAC addresses, for a guest whose network configuration needs them",
+      },
+    ],
+    examples: [['kemari try-backup /backup/vm1-monday', 'Check that the backup boots, and look into it']],
+    codes: [
+      [0, 'The trial VM has run, and is removed.'],
+      [1, 'The trial VM was refused or has failed.'],
+    ],
+    run: async (env, given) =>
+      (await import('../try-backup.js')).tryBackupCommand(
+        {
+          directory: given.arguments[0] ?? '',
+          storage: given.options.get('storage')?.at(-1) ?? '/var/tmp',
+          keep_macs: given.switches.has('keep-macs'),
+        },
+        env,
+      ),
+  },
 ];

@@ -41,6 +41,8 @@ test('a redeployed VM boots the new image', async () => {
 
 test('a copy has the data of the original, and its removal leaves the original running', async () => {
   const boots = await guest.promotions();
+  const backups = 'kemari backup vm1 /srv/sunday; kemari backup vm1 /srv/monday --base /srv/sunday';
+  await shell(guest, await guest.primary(), backups);
   await followSection('Copy a VM');
   expect(await stamps(new ProtectedGuest(guest.lab, 2))).toEqual(['new', 'new']);
   await followSection('Remove a VM');
