@@ -204,6 +204,7 @@ test('only the listed modules spawn processes', async () => {
     'cli/guest/console.ts',
     'common/line-exchange.ts',
     'config/ceph-capability.ts',
+    'disks/backup-job/directory-lock.ts',
     'disks/copy-process.ts',
     'disks/merge-process.ts',
     'disks/write-image.ts',

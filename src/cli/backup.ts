@@ -5,12 +5,14 @@ import { printable } from '../common/printable.js';
 import { writeAll } from '../common/write-all.js';
 import { backUp } from '../disks/backup.js';
 import { checkBackup } from '../disks/check-backup.js';
+import { checkAllBackups } from '../disks/check-all-backups.js';
 import { readConfiguredVm, requireRoot } from '../disks/configured-vm.js';
-import { imageOf } from '../disks/manifest.js';
+import { imageOf, type Manifest } from '../disks/manifest.js';
 import { absolute } from './directory-argument.js';
 import { leavesToPrimary } from './if-primary.js';
-import { withProgress } from './progress.js';
+import { show, withProgress, withQuietProgress } from './progress.js';
 import { parseRate } from './rate-option.js';
+import { errorLine } from './report-errors.js';
 
 interface Common {
   readonly resource: string;
@@ -55,10 +57,29 @@ export async function backupCommand(
 export async function checkBackupCommand(given: Omit<Common, 'resource'>): Promise<number> {
   const directory = absolute(given.directory);
   const manifest = await withProgress((report, signal) => checkBackup(directory, signal, report));
-  const { resource, time } = manifest;
-  const verified = manifest.disks.every(({ checksum }) => checksum !== undefined);
+  const { resource, time, verified } = summaryOf(manifest);
   const result = verified ? 'is complete and matches its checksums' : 'is complete, but has no checksums';
   const text = printable(`The backup of ${resource} from ${time} ${result}.`);
   writeAll(1, `${given.json ? JSON.stringify({ directory, resource, time, verified }) : text}\n`);
   return 0;
+}
+
+export async function checkAllBackupsCommand(given: Omit<Common, 'resource'>): Promise<number> {
+  const root = absolute(given.directory);
+  const checks = await withQuietProgress((report, signal) => checkAllBackups(root, signal, report));
+  const failures = checks.filter((check) => 'error' in check);
+  for (const { directory, error } of failures) show(errorLine(`${directory}: ${error}`));
+  const backups = checks.map((check) =>
+    'error' in check ? check : { directory: check.directory, ...summaryOf(check.manifest) },
+  );
+  if (given.json) writeAll(1, `${JSON.stringify({ directory: root, backups })}\n`);
+  return failures.length > 0 ? 1 : 0;
+}
+
+function summaryOf({ resource, time, disks }: Manifest): {
+  resource: string;
+  time: string;
+  verified: boolean;
+} {
+  return { resource, time, verified: disks.every(({ checksum }) => checksum !== undefined) };
 }

@@ -36,8 +36,9 @@ async function reasonToSkip(resource: string): Promise<string> {
   const vm = cluster.vms.find(({ id }) => id === resource);
   if (!vm) throw new AgentError('refused', `the cluster has no VM ${quote(resource)}: see pcs resource`);
   if (vm.disabled) return `skipped ${resource}, because it is disabled`;
-  throw new AgentError(
-    'not-running',
-    `${resource} is enabled, but no node runs its guest: see kemari status ${resource}, and repeat the command when the guest runs`,
-  );
+  throw new AgentError('not-running', noGuestMessage(resource));
+}
+
+export function noGuestMessage(resource: string): string {
+  return `${resource} is enabled, but no node runs its guest: see kemari status ${resource}, and repeat the command when the guest runs`;
 }

@@ -19,6 +19,11 @@ export function show(text: string): void {
   }
 }
 
+/** Replaces the progress line of a terminal. */
+export function showStatus(line: string): void {
+  if (isatty(2)) show(`${CLEAR_LINE}${line}`);
+}
+
 /** Removes the progress line from a terminal. */
 export function clearProgress(): void {
   if (isatty(2)) show(CLEAR_LINE);
@@ -59,4 +64,12 @@ export async function withProgress<T>(
     for (const name of SIGNALS) process.off(name, abort);
     clearProgress();
   }
+}
+
+/** Like `withProgress`, for a scheduled job. Only a terminal gets progress and warnings, because cron mails any output. */
+export function withQuietProgress<T>(
+  work: (report: Reporter, signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const silent: Reporter = { progress: () => undefined, warn: () => undefined };
+  return withProgress((report, signal) => work(isatty(2) ? report : silent, signal));
 }

@@ -27,6 +27,8 @@ export interface BackupOptions {
   readonly incremental: boolean;
   /** The absolute path of that backup. By default, it is the newest usable one beside `directory`. */
   readonly base: string | undefined;
+  /** See `Manifest`. */
+  readonly sequence?: number;
   readonly signal: AbortSignal;
 }
 
@@ -100,7 +102,7 @@ export async function backUp(vm: ConfiguredVm, options: BackupOptions, report: R
     else await copy([]);
     const details = { resource: paths.resource, vm_uuid: vm.vm.uuid, node, ...point };
     return await directory.complete(
-      { ...details, domain_sha256: sha256(xml) },
+      { ...details, sequence: options.sequence, domain_sha256: sha256(xml) },
       new Map(names.map((name, disk) => [name, { mount: mounts.get(name), id: ids[disk] }])),
       options.signal,
       report,

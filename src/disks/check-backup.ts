@@ -1,10 +1,10 @@
 // Checks a backup without restoring it.
 import { dirname } from 'node:path';
-import { messageOf } from '../common/error.js';
+import { AgentError, messageOf } from '../common/error.js';
 import { markFailedCheck } from './failed-check.js';
-import { readManifest, type Manifest } from './manifest.js';
+import { hasManifest, readManifest, type Manifest } from './manifest.js';
 import type { Reporter } from './reporter.js';
-import { DamagedImageError, StoredBackup } from './stored-backup.js';
+import { DamagedImageError, StoredBackup, type VerifiedImages } from './stored-backup.js';
 
 /**
  * Reads every image that a restore would need. A failure marks the backup and the one with the damaged image, so that no
@@ -15,16 +15,20 @@ export async function checkBackup(
   directory: string,
   signal: AbortSignal,
   report: Reporter,
+  verified?: VerifiedImages,
 ): Promise<Manifest> {
   // A directory that is not a backup gets no mark.
   const manifest = await readManifest(directory);
   const disks = manifest.disks.map(({ name }) => name);
   try {
     const backup = await StoredBackup.open(directory);
-    await backup.verify(disks, signal, report).finally(() => backup.close());
+    await backup.verify(disks, signal, report, verified).finally(() => backup.close());
     return manifest;
   } catch (error) {
     if (signal.aborted) throw error;
+    // The retention removes the manifest of a backup before anything that the backup needs.
+    if (!(await hasManifest(directory)))
+      throw new AgentError('refused', `${directory} was deleted during the check: check another backup`);
     const damaged = error instanceof DamagedImageError ? [dirname(error.path)] : [];
     for (const one of new Set([directory, ...damaged]))
       await markFailedCheck(one, messageOf(error)).catch((cause: unknown) => {

@@ -3,13 +3,17 @@ import { lstat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemCodeOf } from '../common/error.js';
 
-const MARKER_FILE = 'check-failed';
+export const FAILED_CHECK_FILE = 'check-failed';
 
 /** @param reason is for the operator @throws the error of the file system */
 export async function markFailedCheck(directory: string, reason: string): Promise<void> {
   try {
     // The exclusive creation follows no symbolic link.
-    await writeFile(join(directory, MARKER_FILE), `${reason}\n`, { flag: 'wx', mode: 0o600, flush: true });
+    await writeFile(join(directory, FAILED_CHECK_FILE), `${reason}\n`, {
+      flag: 'wx',
+      mode: 0o600,
+      flush: true,
+    });
   } catch (error) {
     if (systemCodeOf(error) !== 'EEXIST') throw error;
   }
@@ -17,6 +21,6 @@ export async function markFailedCheck(directory: string, reason: string): Promis
 
 /** Returns the first of these backups that has the mark. */
 export async function findFailedCheck(directories: readonly string[]): Promise<string | undefined> {
-  const marks = await Promise.allSettled(directories.map((one) => lstat(join(one, MARKER_FILE))));
+  const marks = await Promise.allSettled(directories.map((one) => lstat(join(one, FAILED_CHECK_FILE))));
   return directories.find((_, index) => marks[index]?.status === 'fulfilled');
 }

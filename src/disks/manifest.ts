@@ -1,7 +1,8 @@
 // The layout of a backup directory.
+import { lstat } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
-import { AgentError, messageOf, quote } from '../common/error.js';
+import { AgentError, messageOf, quote, systemCodeOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { readBackupFile } from './backup-file.js';
 
@@ -40,6 +41,8 @@ const manifest = v.object({
   node: v.string(),
   /** The point in time. */
   time: v.pipe(v.string(), v.isoTimestamp()),
+  /** Orders the backups that `kemari backup --all` makes in one directory, whatever the clock says. */
+  sequence: v.optional(count),
   /** The acknowledged checkpoint, or null if the guest was unprotected. */
   checkpoint: v.nullable(count),
   frozen_file_systems: count,
@@ -53,12 +56,19 @@ export function imageOf(directory: string, disk: { name: string; overlay?: objec
   return join(directory, `${disk.name}.${disk.overlay ? 'qcow2' : 'img'}`);
 }
 
+/** False only if the manifest certainly does not exist. */
+export function hasManifest(directory: string): Promise<boolean> {
+  return lstat(join(directory, MANIFEST_FILE)).then(
+    () => true,
+    (error: unknown) => !['ENOENT', 'ENOTDIR', 'ELOOP'].includes(systemCodeOf(error) ?? ''),
+  );
+}
+
 /** @throws AgentError refused */
-export async function readManifest(directory: string): Promise<Manifest> {
-  const path = join(directory, MANIFEST_FILE);
+export async function readManifest(directory: string, file: string = MANIFEST_FILE): Promise<Manifest> {
+  const path = join(directory, file);
   const text = await readBackupFile(path, limits.record_bytes);
-  if (!text)
-    throw new AgentError('refused', `${directory} is not a complete backup: it has no ${MANIFEST_FILE}`);
+  if (!text) throw new AgentError('refused', `${directory} is not a complete backup: it has no ${file}`);
   try {
     const found = v.parse(manifest, JSON.parse(text.toString()));
     const hasChecksums = found.domain_sha256 !== undefined;

@@ -1,7 +1,7 @@
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { AgentError, messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
-import { blockOptionsOf, closeChain, openChain, type Chain } from './backup-chain.js';
+import { blockOptionsOf, closeChain, openChain, type Chain, type ChainImage } from './backup-chain.js';
 import { readBackupFile } from './backup-file.js';
 import { imageChecksum, sha256 } from './checksum.js';
 import { DOMAIN_FILE, readManifest, type Manifest } from './manifest.js';
@@ -16,6 +16,9 @@ export class DamagedImageError extends AgentError {
     this.path = path;
   }
 }
+
+/** The images that have been read, by path, each with its error if it is damaged. */
+export type VerifiedImages = Map<string, DamagedImageError | undefined>;
 
 /** A complete backup. Its images stay open, so that a restore writes the files that it has verified. */
 export class StoredBackup {
@@ -46,6 +49,11 @@ export class StoredBackup {
     }
   }
 
+  /** The directories of this backup and of the earlier ones that it needs. */
+  get directories(): string[] {
+    return [...new Set([...this.#chains.values()].flat().map(({ file }) => dirname(file.path)))];
+  }
+
   /** The size of a disk, and the name by which qemu-img reads its contents. */
   image(disk: string): { readonly bytes: number; readonly source: string } {
     const chain = this.#chain(disk);
@@ -58,8 +66,17 @@ export class StoredBackup {
     return chain;
   }
 
-  /** Compares all images that `disks` need with their checksums. @throws AgentError refused */
-  async verify(disks: readonly string[], signal: AbortSignal, report: Reporter): Promise<void> {
+  /**
+   * Compares all images that `disks` need with their checksums.
+   * @param verified lets the backups of a chain share the results
+   * @throws AgentError refused
+   */
+  async verify(
+    disks: readonly string[],
+    signal: AbortSignal,
+    report: Reporter,
+    verified: VerifiedImages = new Map(),
+  ): Promise<void> {
     const { domain_sha256 } = this.manifest;
     if (this.xml && domain_sha256 !== undefined && sha256(this.xml) !== domain_sha256)
       report.warn(`${DOMAIN_FILE} has changed since the backup was made`);
@@ -71,24 +88,34 @@ export class StoredBackup {
         report.warn(`${file.path} cannot be verified: release 0.2.0 stored no checksums`);
         continue;
       }
-      const found = await imageChecksum(file, signal, (offset) => {
+      const onProgress = (offset: number): void => {
         report.progress('Verifying', done + offset, total);
-      }).catch((error: unknown) => {
-        if (signal.aborted) throw new AgentError('refused', 'cancelled');
-        throw new DamagedImageError(file.path, `failed to read ${file.path}: ${messageOf(error)}`, {
-          cause: error,
-        });
-      });
-      if (found !== entry.checksum)
-        throw new DamagedImageError(
-          file.path,
-          `${file.path} does not match its checksum: use another backup`,
-        );
+      };
+      if (!verified.has(file.path))
+        verified.set(file.path, await findDamage({ file, entry }, signal, onProgress));
+      const damage = verified.get(file.path);
+      if (damage) throw damage;
       done += file.bytes;
     }
   }
 
   async close(): Promise<void> {
     await Promise.all([...this.#chains.values()].map(closeChain));
+  }
+}
+
+/** @throws AgentError refused if `signal` is aborted */
+async function findDamage(
+  { file, entry }: ChainImage,
+  signal: AbortSignal,
+  onProgress: (offset: number) => void,
+): Promise<DamagedImageError | undefined> {
+  const { path } = file;
+  try {
+    if ((await imageChecksum(file, signal, onProgress)) === entry.checksum) return undefined;
+    return new DamagedImageError(path, `${path} does not match its checksum: use another backup`);
+  } catch (error) {
+    if (signal.aborted) throw new AgentError('refused', 'cancelled');
+    return new DamagedImageError(path, `failed to read ${path}: ${messageOf(error)}`, { cause: error });
   }
 }

@@ -36,6 +36,32 @@ test('--if-primary leaves the work to another node, without any PATH', async () 
   });
 });
 
+test('backup --all refuses wrong arguments, and is silent about a disabled VM', async () => {
+  const host = await Host.create();
+  const all = `backup --all ${host.folder}/backup`;
+  const mock = (tool: string, script: string) =>
+    writeFile(join(host.folder, 'bin', tool), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+  await mock('crm_mon', 'exit 102');
+  for (const [line, message] of [
+    [`${all} --keep 0`, 'invalid --keep "0"'],
+    [`${all} --keep 2w`, 'invalid --keep "2w"'],
+    [`${all} vm1`, '--all takes one directory'],
+    [`${all} --if-primary`, '--all takes one directory'],
+    [`backup vm1 ${host.folder}/backup --keep 7`, '--keep needs --all'],
+    ['backup vm1', 'give a resource and a directory'],
+    [all, 'failed to list the VMs'],
+  ] as const)
+    expect(await host.run(line), line).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining(message) as string,
+    });
+  await mock(
+    'crm_mon',
+    `echo '<r><resource id="vm1" resource_agent="ocf:kemari:vm" role="Stopped" target_role="Stopped"/></r>'`,
+  );
+  expect(await host.run(`${all} --keep 7`)).toMatchObject({ code: 0, stdout: '', stderr: '' });
+});
+
 test('a backup on or below an unmounted entry of fstab is refused', async () => {
   const host = await Host.create({ status: { role: 'primary', state: 'protected', generation: 2 } });
   const image = join(host.folder, 'vdb.img');

@@ -1,26 +1,18 @@
 // Runs the manual's jobs as cron does, and the monitoring commands as a user who is not root.
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
-import { PROJECT } from '../../lab/project.js';
 import { useProtectedGuest } from '../hooks.js';
 import { ProtectedGuest } from '../protected-guest.js';
+import { printedJob, runAsCron } from './cron-jobs.js';
 import { SLOW, exists, expectRefusal, pcsResource } from './disk-commands.js';
 import { installRemoteShell, withRemoteShell } from './remote-shell.js';
 
 const IMAGE = '/var/lib/vm1.img';
-const CRON = ['setsid', '--wait', 'env', '-i', 'PATH=/usr/bin:/bin', '/bin/sh', '-c'];
-
-/** The commands in the manual's crontab. Cron ends a command at a percent sign that is not escaped. */
-const [BACKUP = '', VERIFY = ''] = [
-  ...readFileSync(join(PROJECT, 'docs/backup.md'), 'utf8').matchAll(
-    /^(?:[\d*]+ +){5}root +((?:\\%|[^%\n])*)/gm,
-  ),
-].map(([, command = '']) => command.replaceAll('\\%', '%'));
+const BACKUP = printedJob('docs/reference/backups.md', 'backup vm1');
+const VERIFY = printedJob('docs/backup.md', 'verify');
 
 let guest: ProtectedGuest;
 const shell = (node: string, line: string) => guest.lab.node(node).run(['bash', '-ec', line], SLOW);
-const job = (node: string, command: string) => guest.lab.exec(node, [...CRON, command], SLOW);
+const job = (node: string, command: string) => runAsCron(guest.lab, node, command);
 
 beforeAll(async () => {
   guest = await ProtectedGuest.hosts();
