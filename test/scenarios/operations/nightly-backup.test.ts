@@ -28,7 +28,8 @@ beforeAll(async () => {
   guest = await ProtectedGuest.hosts({ own_clocks: true });
   await shell('n1', `head -c 16M /dev/urandom >${IMAGE}; mkdir /srv/backup`);
   await shell('n2', `truncate -s 16M ${IMAGE}`);
-  for (const node of guest.lab.nodes) await shell(node, 'ln -s /srv/backup /backup');
+  for (const node of guest.lab.nodes)
+    await shell(node, "mkdir -p /backup; echo '/srv/backup /backup none bind' >>/etc/fstab; mount /backup");
   const xml = domainXml({ disk: { source: IMAGE } }).replace('</cmdline>', ' kemari.shell=1</cmdline>');
   await writeDomain(guest.lab, RESOURCE, xml);
   await writeDomain(guest.lab, 'vm2', domainXml({ number: 2 }));
@@ -82,6 +83,7 @@ test('the receiving node repeats a backup that a failover cancels, and removes i
   expect(await shell(survivor, 'md5sum </backup/vm1/*/vda.img')).toBe(await write(0, 0));
   await guest.protected();
   await guest.lab.settled(SLOW.timeout_ms);
+  await shell(primary, 'mount /backup');
 });
 
 test('after the monthly job has found damage, the next backup is a full one', async () => {
