@@ -20,6 +20,7 @@ export class StateStore {
   readonly #log: Logger;
   #durable: DurableState | undefined;
   #recorded = '';
+  #self: ProcessIdentity | undefined;
   #failure: AgentError | undefined;
   #writingSince: number | undefined;
   #triedAt = 0;
@@ -209,7 +210,7 @@ export class StateStore {
     aheadSince?: number,
     writesLate = false,
   ): Promise<void> {
-    const supervisor = identify(process.pid);
+    const supervisor = (this.#self ??= identify(process.pid));
     const record = {
       ...(supervisor ? { supervisor } : {}),
       ...(engine ? { engine } : {}),

@@ -13,6 +13,7 @@ import { witnessLimits } from './limits.js';
 export const WITNESS_PORT = 7899;
 
 const CODE_BYTES = 32;
+const JSON_TEXT = v.pipe(v.string(), v.parseJson());
 const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const token = v.pipe(v.string(), v.regex(/^[0-9a-f]{32}$/));
 /** The reply repeats the random `nonce` of its request. */
@@ -85,6 +86,6 @@ export function unseal<Message>(
   const [key, body] = [keys.find((one) => one.id === id), datagram.subarray(header_bytes)];
   if (!key || !timingSafeEqual(codeOf(key, body), datagram.subarray(KEY_ID_BYTES, header_bytes)))
     return undefined;
-  const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), schema), body.toString());
+  const parsed = v.safeParse(schema, v.safeParse(JSON_TEXT, body.toString()).output);
   return parsed.success ? { key, message: parsed.output } : undefined;
 }

@@ -1,7 +1,7 @@
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { limits } from '../../src/common/limits.js';
-import { sharedFirewallBlocks } from '../../src/host/forwarding/shared-probe.js';
+import { LEAD_MS, sharedFirewallBlocks } from '../../src/host/forwarding/shared-probe.js';
 
 const BR0 = [{ bridge: 'br0' }];
 const chain = (policy: string) => ({
@@ -36,9 +36,24 @@ test('the VMs on a bridge share an open firewall, and the time of its check', as
   const { folder, calls } = await fakeFirewall();
   const first = await sharedFirewallBlocks(folder, BR0);
   vi.advanceTimersByTime(limits.firewall_check_ms - 1);
-  expect(await sharedFirewallBlocks(folder, BR0)).toEqual({ began_ms: first.began_ms, value: [undefined] });
+  expect(await sharedFirewallBlocks(folder, BR0)).toEqual({
+    began_ms: first.began_ms,
+    value: [undefined],
+    is_shared: true,
+  });
   expect(await calls()).toBe(1);
   await sharedFirewallBlocks(folder, [{ bridge: 'br1' }]);
+  expect(await calls()).toBe(2);
+});
+
+test('the VM that has run the check repeats it before the others find it expired', async () => {
+  const { folder, calls } = await fakeFirewall();
+  const first = await sharedFirewallBlocks(folder, BR0);
+  vi.advanceTimersByTime(limits.firewall_check_ms - LEAD_MS);
+  const second = await sharedFirewallBlocks(folder, BR0, first.began_ms);
+  vi.advanceTimersByTime(LEAD_MS);
+  const others = await Promise.all([1, 2, 3].map(() => sharedFirewallBlocks(folder, BR0)));
+  expect(others.map(({ began_ms }) => began_ms)).toEqual([second.began_ms, second.began_ms, second.began_ms]);
   expect(await calls()).toBe(2);
 });
 

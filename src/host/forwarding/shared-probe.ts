@@ -6,11 +6,18 @@ import { limits } from '../../common/limits.js';
 import { readShared, writeShared, type SharedResult } from '../shared-result.js';
 import { findFirewallBlocks, type FirewallBlock, type Nic } from './probe.js';
 
-/** Returns the certain blocks of IPv4. Each VM confirms a block by itself. Never throws. */
+/** The VM that has run the check repeats it this much earlier. All VMs would otherwise find it expired at the same time. */
+export const LEAD_MS = 2000;
+
+/**
+ * Returns the certain blocks of IPv4. Each VM confirms a block by itself. Never throws.
+ * @param own_ms when the last check of this VM began. It does not accept that result again.
+ */
 export async function sharedFirewallBlocks(
   directory: string,
   interfaces: readonly Nic[],
-): Promise<SharedResult<(FirewallBlock | undefined)[]>> {
+  own_ms?: number,
+): Promise<SharedResult<(FirewallBlock | undefined)[]> & { readonly is_shared?: true }> {
   const ports = interfaces.map(({ bridge, port }) => [
     bridge,
     Boolean(port?.openvswitch),
@@ -20,8 +27,8 @@ export async function sharedFirewallBlocks(
   const file = `${directory}/.firewall-${key}.json`;
   const last = await readShared(file, v.literal('open'));
   const began_ms = monotonic();
-  if (last && began_ms - last.began_ms < limits.firewall_check_ms)
-    return { began_ms: last.began_ms, value: interfaces.map(() => undefined) };
+  if (last && last.began_ms !== own_ms && began_ms - last.began_ms < limits.firewall_check_ms)
+    return { began_ms: last.began_ms, value: interfaces.map(() => undefined), is_shared: true };
   const found = await findFirewallBlocks(interfaces, ['ip']);
   const value = found.map((block) => (block?.is_certain ? block : undefined));
   await writeShared(file, { began_ms, value: value.some(Boolean) ? 'blocked' : 'open' });

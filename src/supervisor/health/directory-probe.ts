@@ -1,4 +1,4 @@
-import { rm, writeFile } from 'node:fs/promises';
+import { unlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { monotonic } from '../../common/clock.js';
 import { messageOf, systemCodeOf } from '../../common/error.js';
@@ -30,7 +30,7 @@ export class DirectoryProbe {
       () => undefined,
       (error: unknown) => systemCodeOf(error) ?? messageOf(error),
     );
-    await rm(file, { force: true }).catch(() => undefined);
+    await unlink(file).catch(() => undefined);
     this.#isRunning = false;
   }
 }

@@ -7,6 +7,10 @@ export const STALL_POLL_MS = 525;
 /** A status request is late after this time. A data thread that is inactive for as long is checked more often. */
 export const SUSPICION_MS = 325;
 
+/** The pause after a read of the configuration, as a multiple of its duration, and the limit of that pause. */
+const SLOW_READ_FACTOR = 30;
+const SLOW_READ_PAUSE_MS = 30_000;
+
 /** A new event waits this long for its record. The cluster then knows its cause. */
 const HISTORY_DELAY_MS = 2000;
 /** How often a node copies the events of the others. */
@@ -170,11 +174,15 @@ export const SCHEDULE = {
     return last.began_at <= history_at ? Math.min(history_at + HISTORY_DELAY_MS, poll) : poll;
   }),
   cib_file: everyTick,
-  /** A change of the configuration can delete the added settings. While there is none, the interval doubles each time. */
+  /**
+   * A change of the configuration can delete the added settings. While there is none, the interval doubles each time.
+   * All VMs read the whole configuration, so a slow read lengthens the pause. Their reads would keep a busy node saturated.
+   */
   cib_settings: whenQuiet(({ started_at, cib_change }, last) => {
     const unchanged_ms = Math.max(last.began_at - (cib_change?.at ?? started_at), 0);
     const pause_ms = Math.min(limits.cib_settings_first_ms + unchanged_ms, limits.cib_settings_max_ms);
-    return after(started_at, last, pause_ms);
+    const relief_ms = Math.min((last.ended_at - last.began_at || 0) * SLOW_READ_FACTOR, SLOW_READ_PAUSE_MS);
+    return after(started_at, last, Math.max(pause_ms, relief_ms));
   }),
   /** The search repeats, because a node restores its operation history when a new DC is elected. */
   degraded: whenQuiet(({ protected_at = Infinity }, last) =>

@@ -5,7 +5,7 @@ import { limits } from '../../common/limits.js';
 import type { ResourcePaths } from '../../common/paths.js';
 import type { PortStatus } from '../../engine/messages.js';
 import { findFirewallBlocks, type FirewallBlock, type Nic } from '../../host/forwarding/probe.js';
-import { sharedFirewallBlocks } from '../../host/forwarding/shared-probe.js';
+import { LEAD_MS, sharedFirewallBlocks } from '../../host/forwarding/shared-probe.js';
 import type { SharedResult } from '../../host/shared-result.js';
 import { readSpec } from '../../state/launch.js';
 
@@ -21,6 +21,8 @@ export class FirewallWatch {
   /** In the order of the ports. */
   #findings: readonly Finding[] = [];
   #due = 0;
+  /** When the last check began, if this VM has run it. */
+  #own_ms: number | undefined;
 
   constructor(paths: ResourcePaths) {
     this.#paths = paths;
@@ -56,12 +58,14 @@ export class FirewallWatch {
         return isChanged ? { block, changed_at: monotonic(), changes: last.changes + 1 } : { ...last, block };
       });
     // A shared result must not lengthen the time between two checks of the rules.
-    this.#due = Math.max(began_ms + limits.firewall_check_ms, monotonic() + limits.tick_ms);
+    const lead_ms = began_ms === this.#own_ms ? LEAD_MS : 0;
+    this.#due = Math.max(began_ms + limits.firewall_check_ms - lead_ms, monotonic() + limits.tick_ms);
   }
 
   /** A new block must show twice, because a reload of the firewall can drop frames for a moment. */
   async #probe(interfaces: readonly Nic[]): Promise<SharedResult<(FirewallBlock | undefined)[]>> {
-    const found = await sharedFirewallBlocks(dirname(this.#paths.run_dir), interfaces);
+    const found = await sharedFirewallBlocks(dirname(this.#paths.run_dir), interfaces, this.#own_ms);
+    this.#own_ms = found.is_shared ? undefined : found.began_ms;
     if (!found.value.some((block, at) => block?.is_certain === true && !this.#findings[at]?.block))
       return found;
     await sleep(limits.cluster_tool_ms);

@@ -85,8 +85,24 @@ test.for<[Job, Partial<Model>, number[]]>([
   ['cib_settings', { started_at: -1_000_000, cib_change: { at: 0, mtime_ms: 1 } }, [0, 5, 15, 35, 75]],
   ['cib_settings', { cib_held_until: 15_000 }, [15, 35, 75, 155, 315]],
   ['probe_record', { probed_at: undefined }, []],
+  ['history', {}, [2, 62, 122, 182, 242]],
+  ['history', { history_at: 0, cib_held_until: 15_000 }, [15, 75, 135, 195, 255]],
+  ['history', { history_at: 0, operations: ['promote'] }, []],
   ['degraded', { protected_at: 0 }, [10, 40, 70, 100, 130]],
   ['degraded', { protected_at: 0, operations: ['demote'] }, []],
 ])('%s with %j runs at %j', ([job, change, expected]) => {
   expect(runs(job, change)).toEqual(expected);
 });
+
+test.for([
+  [100, 5000],
+  [500, 15_000],
+  [4000, 30_000],
+] as const)(
+  'a read of the configuration that takes %d ms is followed by a pause of %d ms',
+  ([duration_ms, pause_ms]) => {
+    const model: Model = { ...initialModel(0), phase: 'running', cib_change: { at: 9000, mtime_ms: 1 } };
+    const ended_at = 9000 + duration_ms;
+    expect(SCHEDULE.cib_settings(model, { began_at: 9000, ended_at }, ended_at)).toBe(ended_at + pause_ms);
+  },
+);
