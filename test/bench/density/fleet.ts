@@ -33,6 +33,8 @@ export interface Placement {
 export class Fleet {
   readonly lab: Lab;
   readonly guests: ProtectedGuest[] = [];
+  /** The time between two requests of each connection. */
+  request_interval_us = 100_000;
 
   constructor(lab: Lab) {
     this.lab = lab;
@@ -79,7 +81,10 @@ export class Fleet {
       if (absent) throw new Error(`${absent.name} is not online`);
       return this.guests.map((guest) => placementOf(status, guest));
     };
-    return waitFor('all guests to be protected', find, { timeout_ms: FLEET_TIMEOUT_MS, interval_ms: 1000 });
+    return waitFor('all guests to be protected', find, {
+      timeout_ms: FLEET_TIMEOUT_MS,
+      interval_ms: this.guests.length > MANY_GUESTS ? 3000 : 1000,
+    });
   }
 
   /** Waits until all nodes are online and Pacemaker has no more work. */
@@ -93,11 +98,11 @@ export class Fleet {
     return first && (await first.guest.engine(first.primary)).accel;
   }
 
-  /** Opens one connection to each guest, with ten requests per second. */
+  /** Opens one connection to each guest. */
   async startTraffic(guests: readonly ProtectedGuest[] = this.guests): Promise<Traffic[]> {
     const traffics: Traffic[] = [];
     for (const { address } of guests)
-      traffics.push(await Traffic.start(this.lab, { address, interval_us: 100_000 }));
+      traffics.push(await Traffic.start(this.lab, { address, interval_us: this.request_interval_us }));
     return traffics;
   }
 }

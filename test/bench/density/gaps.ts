@@ -15,6 +15,16 @@ export async function growAndTune(fleet: TunedFleet, count: number): Promise<voi
   await fleet.tune();
 }
 
+/** Both nodes and the client share this machine's cores, so a full host gets rarer monitors and requests. */
+export async function fillHost(fleet: TunedFleet): Promise<void> {
+  fleet.operations = [
+    ...['op', 'monitor', 'interval=60s', 'role=Promoted', 'timeout=20s', 'on-fail=demote'],
+    ...['monitor', 'interval=61s', 'role=Unpromoted', 'timeout=20s'],
+  ];
+  fleet.request_interval_us = 500_000;
+  await growAndTune(fleet, FULL_HOST_GUESTS);
+}
+
 /** Uses one cluster for both sizes. The gap of a round is that of its slowest VM. */
 export async function compareTenWithOne(
   { density_rounds }: Settings,
@@ -49,7 +59,7 @@ export async function compareTenWithOne(
 
 export async function measureTwenty(_settings: Settings, results: Results): Promise<void> {
   await withTunedPair(async (fleet) => {
-    await growAndTune(fleet, FULL_HOST_GUESTS);
+    await fillHost(fleet);
     results.accel = await fleet.accel();
     const { gaps_ms } = await failOverAll(fleet);
     const { median, most } = results.record('twenty VMs: gap of each', 'ms', gaps_ms);

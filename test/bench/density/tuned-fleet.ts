@@ -21,6 +21,8 @@ export const WAIT = { timeout_ms: 300_000, interval_ms: 500 };
 export class TunedFleet extends Fleet {
   /** Whether every guest has the parameter `witness`. */
   protected usesWitness = false;
+  /** The `op` arguments of pcs for the next guests. Without any, they get the default monitors. */
+  operations: readonly string[] = [];
 
   protected override async createResource(number: number, parameters: Parameters): Promise<void> {
     const { lab } = this;
@@ -28,7 +30,8 @@ export class TunedFleet extends Fleet {
     // The new guest has no witness until the next `tune`.
     this.usesWitness = false;
     await writeDomain(lab, resource, domainXml(await smallGuestWithDisk(lab, number)));
-    await this.run(createCommand(resource, { disk_mode: 'replicated', ...parameters }));
+    const command = createCommand(resource, { disk_mode: 'replicated', ...parameters });
+    await this.run(command.toSpliced(command.indexOf('promotable'), 0, ...this.operations));
   }
 
   /** Runs `kemari tune --apply`, and appends its output to tune.log. */

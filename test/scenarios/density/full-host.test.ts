@@ -1,7 +1,7 @@
 // A host that carries twenty small VMs loses power. The benchmark `density-twenty` measures the same failure.
 import { expect, test, vi } from 'vitest';
 import { failOverAll } from '../../bench/density/failover.js';
-import { FULL_HOST_GUESTS, growAndTune } from '../../bench/density/gaps.js';
+import { FULL_HOST_GUESTS, fillHost } from '../../bench/density/gaps.js';
 import { withTunedPair } from '../../bench/density/tuned-fleet.js';
 import { spread } from '../../bench/report/table.js';
 import { summarize } from '../../bench/statistics.js';
@@ -14,7 +14,7 @@ test('twenty VMs keep their connections when their node loses power', { timeout:
   vi.stubEnv('KEMARI_SCRUB_RATE', undefined);
   await withTunedPair(async (fleet) => {
     const { lab, guests } = fleet;
-    await growAndTune(fleet, FULL_HOST_GUESTS);
+    await fillHost(fleet);
     // This call fails if a connection breaks, or if a reply is lost or repeated.
     const { victim, survivor, gaps_ms } = await failOverAll(fleet);
     console.log(`gaps in ms: ${spread(summarize(gaps_ms))}; by VM: ${gaps_ms.map(Math.round).join(' ')}`);
