@@ -114,3 +114,44 @@ tests:
           - { labels: '{alertname="KemariRepliesDelayed",cause="link-loss"}', value: 1 }
           - { labels: '{alertname="KemariHostHazard",cause="image-lost"}', value: 1 }
           - { labels: '{alertname="KemariRamMismatch",cause="ram-mismatch"}', value: 1 }
+
+  - name: a failover and a cold boot alert for 15 minutes, although no scrape saw the VM unprotected
+    interval: 1m
+    input_series:
+      - { series: 'kemari_vm_protected{vm="a",instance="n1"}', values: '1+0x60' }
+      - {
+          series: 'kemari_vm_last_failover_timestamp_seconds{vm="a",instance="n1"}',
+          values: '_x20 1190+0x40',
+        }
+      - {
+          series: 'kemari_vm_last_failover_timestamp_seconds{vm="a",instance="n2"}',
+          values: '_x20 1190+0x40',
+        }
+      - {
+          series: 'kemari_vm_last_cold_boot_timestamp_seconds{vm="b",instance="n1"}',
+          values: '0+0x19 1190+0x40',
+        }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 19m, exp_samples: [] }
+      - expr: count by (alertname, vm) (ALERTS{alertstate="firing"})
+        eval_time: 21m
+        exp_samples:
+          - { labels: '{alertname="KemariFailedOver",vm="a"}', value: 1 }
+          - { labels: '{alertname="KemariColdBoot",vm="b"}', value: 1 }
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 36m, exp_samples: [] }
+
+  - name: a missed nightly backup alerts, unless the VM is disabled
+    interval: 4m
+    input_series:
+      - { series: 'kemari_vm_last_backup_timestamp_seconds{vm="a",instance="n1"}', values: '0+0x470' }
+      - {
+          series: 'kemari_vm_last_backup_timestamp_seconds{vm="fine",instance="n1"}',
+          values: '0+0x359 86400+0x110',
+        }
+      - { series: 'kemari_vm_last_backup_timestamp_seconds{vm="off",instance="n1"}', values: '0+0x470' }
+      - { series: 'kemari_vm_state{vm="off",instance="n1",state="stopped"}', values: '1+0x470' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 29h, exp_samples: [] }
+      - expr: count by (alertname, vm) (ALERTS{alertstate="firing"})
+        eval_time: 31h
+        exp_samples: [{ labels: '{alertname="KemariBackupOld",vm="a"}', value: 1 }]

@@ -164,8 +164,11 @@ test('a cut sync link fires the alert, and every report clears after the repair'
   const [primary, secondary] = await roles();
   await startTraffic(guest);
   const query = await startPrometheus(lab);
+  // These two report the earlier events of this cluster.
   const firing = async () =>
-    (await query('ALERTS{alertstate="firing"}')).map(({ metric }) => metric['alertname']);
+    (await query('ALERTS{alertstate="firing",alertname!~"KemariColdBoot|KemariFailedOver"}')).map(
+      ({ metric }) => metric['alertname'],
+    );
   await waitFor(
     'both nodes in Prometheus',
     async () => (await query('kemari_vm_protected == 1')).length === 2,
@@ -175,11 +178,15 @@ test('a cut sync link fires the alert, and every report clears after the repair'
     /^\S+ +\d+ +\d+ +127\.0\.0\.1:\d+ [^\n]*$/,
   );
   expect(await firing()).toEqual([]);
+  const boots = () => query('ALERTS{alertstate="firing",alertname="KemariColdBoot"}');
+  await waitFor('the alert for the first boot', async () => (await boots()).length === 1, WAIT);
 
-  // Every panel has data, except that this VM has no initial sync, no witness, no hazard and no delay.
+  // Every panel has data, except that this VM has no initial sync, no witness, no hazard, no delay and no backup.
   for (const { title, targets } of dashboard.panels) {
     const expression = targets[0]?.expr.replaceAll('$vm', 'vm1').replaceAll('$__rate_interval', '1m') ?? '';
-    if (/sync|Witness|hazards|Delayed/.test(title)) expect(await query(expression)).toEqual([]);
+    // Whether the VM has failed over depends on the earlier tests.
+    if (title.includes('failover')) continue;
+    if (/sync|Witness|hazards|Delayed|backup/.test(title)) expect(await query(expression)).toEqual([]);
     else await waitFor(`data for "${title}"`, async () => (await query(expression)).length === 1, WAIT);
   }
 
