@@ -2,6 +2,7 @@
 import type { Environment } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
 import { readConfiguredVm, requireRoot } from '../disks/configured-vm.js';
+import { recordRestore } from '../disks/record-event.js';
 import { restore } from '../disks/restore.js';
 import { absolute } from './directory-argument.js';
 import { withProgress } from './progress.js';
@@ -19,9 +20,15 @@ export async function restoreCommand(
   const directory = absolute(given.directory);
   requireRoot('restore');
   const vm = await readConfiguredVm(given.resource, env);
-  const { backup, disks, kept } = await withProgress((report, signal) =>
-    restore(vm, { directory, selected: given.selected, force: given.force, signal }, report),
-  );
+  const { backup, disks, kept } = await withProgress(async (report, signal) => {
+    const result = await restore(
+      vm,
+      { directory, selected: given.selected, force: given.force, signal },
+      report,
+    );
+    await recordRestore(vm, directory, result.disks, report);
+    return result;
+  });
   const [{ resource }, { node }, { time }] = [vm.paths, vm, backup];
   const text = [
     `Restored ${disks.join(', ')} of ${resource} to the state of ${time}.`,

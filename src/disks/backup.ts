@@ -14,6 +14,7 @@ import { copyDisks } from './copy-process.js';
 import { withOverlays, type Overlay } from './incremental.js';
 import type { Manifest } from './manifest.js';
 import { requirePrimary } from './node-states.js';
+import { recordBackup } from './record-event.js';
 import type { Reporter } from './reporter.js';
 import { diskSocketOf, requireSameDisks } from './running-vm.js';
 
@@ -101,12 +102,14 @@ export async function backUp(vm: ConfiguredVm, options: BackupOptions, report: R
       await withOverlays({ vm, socket, target: directory, base: options.base }, report, copy);
     else await copy([]);
     const details = { resource: paths.resource, vm_uuid: vm.vm.uuid, node, ...point };
-    return await directory.complete(
+    const manifest = await directory.complete(
       { ...details, sequence: options.sequence, domain_sha256: sha256(xml) },
       new Map(names.map((name, disk) => [name, { mount: mounts.get(name), id: ids[disk] }])),
       options.signal,
       report,
     );
+    await recordBackup(vm, options.directory, manifest, report);
+    return manifest;
   } catch (error) {
     // If this request fails, the supervisor of the primary thaws the guest by itself.
     if (lease.isHeld) await ask('thaw').catch(() => undefined);
