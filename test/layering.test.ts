@@ -131,7 +131,7 @@ test('imports go one way', async () => {
 /** The folders of src/supervisor. Each may import only those before it, and the files at its top level import any. */
 const supervisorLayers = [
   ...['model', 'cluster', 'process', 'freeze', 'network', 'health', 'client', 'boot', 'journal'],
-  ...['instance', 'witness', 'settings', 'fencing', 'operations', '.'],
+  ...['history', 'instance', 'witness', 'settings', 'fencing', 'operations', '.'],
 ];
 
 test('imports go one way inside the supervisor, including those of types', async () => {

@@ -50,7 +50,7 @@ test.for(RELEASES)('every metric of release %s keeps its type and its labels', a
 });
 
 test('only a VM with a witness has its metrics', async () => {
-  expect(await metricsOf(reply.engine)).not.toMatch(/witness|failover/);
+  expect(await metricsOf(reply.engine)).not.toMatch(/witness|failover_waits/);
   const text = await metricsOf(reply.engine, { witness });
   expect(text).toContain('kemari_vm_witness_armed{vm="vm1"} 1\n');
   expect(text).toContain('kemari_vm_failover_waits{vm="vm1"} 0\n');

@@ -93,6 +93,7 @@ test('a stop deletes the attributes of the instance, but leaves the witness repo
     media: '[]',
     witness: '{}',
     pending: '[]',
+    host_warning: 'a fan has failed',
   } as const;
   const values = desiredAttributes(model('protected', stopping, { links: 'up' }), '10000', 1);
   const remaining = Object.entries(NODE_ATTRIBUTES).filter(
