@@ -59,6 +59,8 @@ export interface BootedGuest {
 export class TrialEngine {
   readonly #child: EngineChild;
   readonly #paths: ResourcePaths;
+  /** The engine is a detached child. Without this timer, Node.js would exit before it has learned of the engine's end. */
+  readonly #keepAlive = setInterval(() => undefined, limits.action_ms);
   #client: EngineClient | undefined;
 
   private constructor(child: EngineChild, paths: ResourcePaths) {
@@ -121,6 +123,7 @@ export class TrialEngine {
   /** Ends the engine, QEMU and swtpm at once. The guest's data is discarded anyway. */
   async kill(): Promise<void> {
     const { identity } = this.#child;
+    clearInterval(this.#keepAlive);
     this.#client?.close();
     const children = isAlive(identity) ? await childrenOf(identity.pid) : [];
     await killAndWait([identity, ...children], limits.kill_ms, limits.exit_ms);

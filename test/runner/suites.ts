@@ -363,6 +363,7 @@ export const LONG_SUITES: readonly Suite[] = [
     packages: [...CLUSTER, ...QUORUM_DEVICE, 'nbdkit', 'nftables', 'ovmf', 'qemu-utils'],
     images: ['guest-pc'],
     vitest: [scenarios('admin')],
+    ships_manual: true,
   },
   {
     name: 'push',

@@ -92,6 +92,17 @@ test('SIGKILL ends a trial VM, and a power-off removes what both have left', asy
   expect(await run(LEFT_OVER)).toBe('');
 });
 
+test('a crash of its QEMU fails the command, and leaves nothing behind', async () => {
+  const crash = String.raw`kill -KILL $(ls /run/kemari/.trial-*/*/ | grep -oP 'console-\K\d+')`;
+  // A display's socket would hide a premature exit of the command.
+  await run("cp -a /srv/sunday /srv/plain; sed -i 's,<video>.*</devices>,</devices>,' /srv/plain/domain.xml");
+  const output = await run(
+    `kemari try-backup /srv/plain &>/run/trial.out & until grep -q follows /run/trial.out; do kill -0 $!; sleep 1; done; ${crash}; wait $! || echo "exit $?"; cat /run/trial.out`,
+  );
+  expect(output).toMatch(/^exit 1\n.*the trial VM has failed/s);
+  expect([await run(LEFT_OVER), await engines()]).toEqual(['', 1]);
+});
+
 test('a trial VM has the old data and no network, and the original keeps its connection', async () => {
   const traffic = await startTraffic(guest);
   const trial = await startTrial('monday', COMMAND);
