@@ -77,7 +77,7 @@ test('a crash, a move and a standby each have their cause', async () => {
     { from: first, node: second, cause: `${first} was in standby` },
   ]);
   expect(await kemari(first, 'history', RESOURCE, '--since', '0s')).toMatch(
-    /^[^\n]* until now: after the move$/,
+    `until now: ${first} was in standby`,
   );
   await guest.lab.node('n1').run(['pcs', 'node', 'unstandby', first]);
 });
