@@ -63,7 +63,10 @@ async function removeRetired(directory: string): Promise<void> {
 }
 
 async function removeUnfinished(directory: string): Promise<void> {
-  const images = (await readdir(directory)).filter((name) => UNFINISHED_IMAGE.test(name));
+  const names = await readdir(directory);
+  // An NFS client may have cached the absence of the manifest, but it revalidates a directory that it opens.
+  if (names.includes(MANIFEST_FILE)) return;
+  const images = names.filter((name) => UNFINISHED_IMAGE.test(name));
   await removeFiles(directory, [...images, `${MANIFEST_FILE}.new`, DOMAIN_FILE]);
 }
 
