@@ -65,7 +65,7 @@ reload_units() {
 
 if [[ $uninstall == yes ]]; then
   rm -f "$destdir"{"$command","$agent","$logrotate","$completion","$witness_unit","$stop_hook","$xen_order","$lib/$xen_library"}
-  for file in kemari libvirt-server "${native[@]}" "${bundles[@]}" "$dtd"; do rm -f "$destdir$lib/$file"; done
+  for file in kemari alert-agent libvirt-server "${native[@]}" "${bundles[@]}" "$dtd"; do rm -f "$destdir$lib/$file"; done
   for page in "${pages[@]}"; do rm -f "$destdir$man/man${page##*.}/$page"; done
   rm -rf "${destdir}${doc:?}" "${destdir}${data:?}"
   for folder in "$lib" "${agent%/*}" "${stop_hook%/*}"; do
@@ -107,6 +107,7 @@ if [[ -n $node ]]; then
 else
   replace 0755 "$dist/kemari" kemari
 fi
+replace 0755 "$here/alert-agent.sh" alert-agent
 replace 0755 "$here/libvirt-server.sh" libvirt-server
 ln -sfn "$lib/kemari" "$destdir$command"
 ln -sfn "$lib/kemari" "$destdir$agent"

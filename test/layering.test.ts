@@ -58,6 +58,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
     'common',
   ],
   monitoring: ['history', 'supervisor', 'state', 'engine', 'pacemaker', 'common'],
+  alert: ['monitoring', 'history', 'pacemaker', 'common'],
   selftest: ['config', 'resolve', 'host', 'domain', 'pacemaker', 'common'],
   trial: [
     'disks',
@@ -76,6 +77,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
     ...['config', 'host', 'domain', 'pacemaker', 'common'],
   ],
   cli: [
+    'alert',
     'history',
     'ownership',
     'selftest',
@@ -199,6 +201,7 @@ test('only the listed modules spawn processes', async () => {
     'actions/monitor/scripts.ts',
     'actions/monitor/stall-watch.ts',
     'actions/offline/state-process.ts',
+    'alert/deliver.ts',
     'cli/adopt/session.ts',
     'cli/drill/ping.ts',
     'cli/guest/console.ts',

@@ -230,12 +230,17 @@ export async function requireAttributeQueries(): Promise<void> {
 
 /** Like `queryAttribute`, but a failed query differs from a missing attribute. @throws AgentError if attrd does not answer */
 export async function requireAttribute(name: string, node: string): Promise<string | undefined> {
-  try {
-    return (await askAttrd(['-n', name, '-N', node])).get(node);
-  } catch (error) {
-    if (error instanceof NoAttributeError) return undefined;
-    throw error;
-  }
+  return (await askAttrd(['-n', name, '-N', node]).catch(noneIfMissing)).get(node);
+}
+
+/** Like `queryAttributes`, but a failed query differs from a missing attribute. @throws AgentError if attrd does not answer */
+export function requireAttributes(name: string): Promise<ReadonlyMap<string, string>> {
+  return askAttrd(['-n', name, '-A']).catch(noneIfMissing);
+}
+
+function noneIfMissing(error: unknown): ReadonlyMap<string, string> {
+  if (error instanceof NoAttributeError) return new Map();
+  throw error;
 }
 
 async function askAttrd(which: readonly string[]): Promise<ReadonlyMap<string, string>> {

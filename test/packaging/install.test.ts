@@ -19,6 +19,7 @@ import { expect, onTestFinished, test } from 'vitest';
 const packaging = fileURLToPath(new URL('../../packaging/', import.meta.url));
 
 const FILES = ['kemari', 'kemari-engine', 'libkemari_qemu.so', 'resource-agent.dtd'];
+const SCRIPTS = ['alert-agent.sh', 'install.sh', 'launcher.sh', 'libvirt-server.sh'];
 const UNIT = 'kemari-witness.service';
 const PAGES = ['ocf_kemari_vm.7', 'kemari.8'];
 
@@ -27,7 +28,7 @@ async function built(files: readonly string[]): Promise<{ install: string; destd
   onTestFinished(() => rm(folder, { recursive: true }));
   await mkdir(join(folder, 'packaging/witness'), { recursive: true });
   await mkdir(join(folder, 'dist'));
-  for (const file of ['install.sh', 'launcher.sh', 'libvirt-server.sh', 'logrotate', `witness/${UNIT}`])
+  for (const file of [...SCRIPTS, 'logrotate', `witness/${UNIT}`])
     await copyFile(join(packaging, file), join(folder, 'packaging', file));
   await cp(join(packaging, 'systemd'), join(folder, 'packaging/systemd'), { recursive: true });
   for (const file of files) await writeFile(join(folder, 'dist', file), '#!/bin/sh\n');
@@ -50,7 +51,7 @@ test('installation is idempotent, and uninstalling removes all files', async () 
       await readdir(join(packaging, '..', folder), { recursive: true }),
     );
   expect((await readdir(join(destdir, 'usr/lib/kemari'))).sort()).toEqual(
-    [...FILES, 'libvirt-server'].sort(),
+    [...FILES, 'alert-agent', 'libvirt-server'].sort(),
   );
   expect((await lstat(join(destdir, 'usr/lib/kemari/kemari'))).mode & 0o777).toBe(0o755);
   for (const link of ['usr/sbin/kemari', 'usr/lib/ocf/resource.d/kemari/vm']) {

@@ -16,6 +16,12 @@ export const internalCommands: readonly Command[] = [
     run: async (env) => (await import('../libvirt-server.js')).serveLibvirt(env),
   },
   {
+    name: 'send-alerts',
+    summary: 'Send the messages that are due to the recipient of a Pacemaker alert',
+    kind: 'internal',
+    run: async (env) => (await import('../../alert/send-alerts.js')).sendAlerts(env),
+  },
+  {
     name: 'read-state',
     summary: 'Print state.json of a resource',
     kind: 'internal',
