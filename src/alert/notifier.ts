@@ -36,8 +36,12 @@ export class Notifier {
    */
   async check(cluster: ClusterStatus): Promise<boolean> {
     const { recipient_key, node } = this.#options;
-    const online = cluster.nodes.filter((one) => one.online && !one.unclean).map(({ name }) => name);
-    const attribute = new ToldAttribute(recipient_key, this.#resource, online);
+    // Without a DC, Pacemaker lists even this node as offline.
+    const peers = cluster.nodes.filter(({ name, online, unclean }) => name !== node && online && !unclean);
+    const attribute = new ToldAttribute(recipient_key, this.#resource, [
+      node,
+      ...peers.map(({ name }) => name),
+    ]);
     const { newest, is_complete } = await attribute.read();
     const { notices, is_pending } = await this.#decide(newest, roughProtection(this.#resource, cluster));
     if (notices.length === 0 && is_complete) return is_pending;
