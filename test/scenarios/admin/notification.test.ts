@@ -20,7 +20,9 @@ beforeAll(async () => {
   await shell(guest, 'n1', 'chmod a+rx /srv; install -d -o hacluster /srv/alerts');
   for (const node of guest.lab.nodes)
     for (const [path, script] of Object.entries(MOCKS))
-      await guest.lab.node(node).run(['install', '/dev/stdin', path], { input: `#!/bin/sh\n${script}\n` });
+      await guest.lab
+        .node(node)
+        .run(['sh', '-ec', 'cat >$0; chmod 755 $0', path], { input: `#!/bin/sh\n${script}\n` });
   await guest.create();
   // The boot is then an old incident, which the new alert must not report.
   await shell(guest, 'n1', 'sleep 35');
