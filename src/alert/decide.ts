@@ -1,8 +1,8 @@
 // Decides which messages a recipient is due for one VM. Pure.
 //
-//   none ──► unprotected ──► down        Each step to the right sends the message `incident`.
-//    ▲            │           │
-//    └────────────┴───────────┘          The step back sends the message `protected`.
+//   none ──► unprotected ◄──► down       Each of these steps, and each cold boot, sends the message `incident`.
+//    ▲            │            │
+//    └────────────┴────────────┘         The step to `none` sends the message `protected`.
 //
 // The history shows an incident that has already ended. The status shows one that no supervisor could record.
 import type { HistoryEvent } from '../history/events.js';
@@ -13,7 +13,6 @@ export const GRACE_MS = 30_000;
 /** A time that is further ahead comes from a wrong clock. */
 const FUTURE_MS = 3_600_000;
 
-/** In the order of their severity. `down` includes a cold boot. */
 export const SEVERITIES = ['none', 'unprotected', 'down'] as const;
 export type Severity = (typeof SEVERITIES)[number];
 
@@ -23,6 +22,8 @@ export interface Told {
   readonly severity: Severity;
   /** The events up to this time belong to incidents that have ended. */
   readonly until_ms: number;
+  /** The last cold boot that a message of the open incident has reported. */
+  readonly boot_ms?: number | undefined;
 }
 
 export interface Evidence {
@@ -49,31 +50,27 @@ export interface Decision {
   readonly is_pending: boolean;
 }
 
-const isWorse = (one: Severity, other: Severity): boolean =>
-  SEVERITIES.indexOf(one) > SEVERITIES.indexOf(other);
-
 export function decide(evidence: Evidence): Decision {
   const { told, history, current, current_for_ms, now_ms } = evidence;
   const isLasting = current_for_ms >= GRACE_MS;
-  const is_pending = isWorse(current, told.severity) && !isLasting;
+  const is_pending = current !== 'none' && current !== told.severity && !isLasting;
   // A failover or a boot may be under way. Its event makes the better message.
   if (current === 'down' && !isLasting) return { notices: [], is_pending };
 
   const isPlausible = (time_ms: number): boolean => time_ms <= now_ms + FUTURE_MS;
   const until_ms = isPlausible(told.until_ms) ? told.until_ms : now_ms - GRACE_MS;
   const events = history.filter(
-    (event) =>
-      event.time_ms > until_ms && isPlausible(event.time_ms) && severityOf(event, evidence) !== 'none',
+    (event) => event.time_ms > until_ms && isPlausible(event.time_ms) && isIncident(event, evidence),
   );
-  const severity = [
-    ...events.map((event) => severityOf(event, evidence)),
-    isLasting ? current : 'none',
-  ].reduce((worst, one) => (isWorse(one, worst) ? one : worst), told.severity);
+  const boot_ms = events.findLast(({ kind }) => kind === 'cold-boot')?.time_ms ?? told.boot_ms;
+  const hasBooted = boot_ms !== told.boot_ms;
+  const hasBegun = hasBooted || (told.severity === 'none' && events.length > 0);
+  const severity = isLasting && current !== 'none' ? current : hasBegun ? 'unprotected' : told.severity;
   const notices: Notice[] = [];
   // The last message of an open incident lists its events in any case.
   const isOver = current === 'none' && told.severity !== 'none';
-  if (severity !== told.severity && !isOver)
-    notices.push({ kind: 'incident', events, told: { severity, until_ms } });
+  if ((severity !== told.severity || hasBooted) && !isOver)
+    notices.push({ kind: 'incident', events, told: { severity, until_ms, boot_ms } });
   if (severity !== 'none' && current === 'none') {
     // This also covers the events that a supervisor has not published yet.
     const end_ms = Math.max(now_ms, ...events.map(({ time_ms }) => time_ms));
@@ -82,22 +79,21 @@ export function decide(evidence: Evidence): Decision {
   return { notices, is_pending };
 }
 
-function severityOf(event: HistoryEvent, { current, now_ms }: Evidence): Severity {
+function isIncident(event: HistoryEvent, { current, now_ms }: Evidence): boolean {
   switch (event.kind) {
     case 'cold-boot':
-      return 'down';
     case 'failover':
-      return 'unprotected';
+      return true;
     case 'unprotected': {
       // A move leaves the guest without a replica for a moment, and a new secondary must first check itself.
       const isExpected = event.after === 'move' || event.role === 'secondary';
       const end_ms = event.end_ms ?? (current === 'none' ? event.time_ms : now_ms);
-      return isExpected && end_ms - event.time_ms < GRACE_MS ? 'none' : 'unprotected';
+      return !isExpected || end_ms - event.time_ms >= GRACE_MS;
     }
     case 'move':
     case 'backup':
     case 'restore':
-      return 'none';
+      return false;
   }
 }
 

@@ -8,7 +8,12 @@ import { SEVERITIES, type Told } from './decide.js';
 const copy = v.pipe(
   v.string(),
   v.parseJson(),
-  v.object({ serial: v.number(), severity: v.picklist(SEVERITIES), until_ms: v.number() }),
+  v.object({
+    serial: v.number(),
+    severity: v.picklist(SEVERITIES),
+    until_ms: v.number(),
+    boot_ms: v.optional(v.number()),
+  }),
 );
 
 export interface ToldRecord extends Told {

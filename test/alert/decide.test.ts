@@ -44,7 +44,8 @@ test.each<[string, Evidence, string[]]>([
   ['an open incident', evidence('unprotected', [period(9), failover(50)], 'unprotected', 90), []],
   ['an unprotected guest that goes down', evidence('unprotected', [period(9)], 'down', 30), ['incident']],
   ['an unprotected guest that boots', evidence('unprotected', [coldBoot(90)], 'unprotected'), ['incident']],
-  ['a boot after the guest was down', evidence('down', [coldBoot(90)], 'unprotected'), []],
+  ['a boot after the guest was down', evidence('down', [coldBoot(90)], 'unprotected'), ['incident']],
+  ['a guest that runs again without a boot', evidence('down', [], 'unprotected', 30), ['incident']],
   ['the end of an incident', evidence('unprotected', [period(9, 99)], 'none'), ['protected']],
   ['an end after an unreported boot', evidence('unprotected', [coldBoot(90)], 'none'), ['protected']],
   ['an end without any history', evidence('down', [], 'none'), ['protected']],
@@ -61,6 +62,17 @@ test.each<[string, Evidence, string[]]>([
   // Whichever message was the last to be sent, only the others remain.
   for (const [sent, { told }] of notices.entries())
     expect(decide({ ...given, told }).notices.map(({ kind }) => kind)).toEqual(expected.slice(sent + 1));
+});
+
+test('a guest that has booted without a secondary gets a message for each later outage and boot', () => {
+  const booted = evidence('none', [coldBoot(10), period(10)], 'unprotected', 60);
+  const told = decide(booted).notices[0]?.told ?? booted.told;
+  expect(decide({ ...booted, told }).notices).toEqual([]);
+  expect(decide({ ...booted, told, current: 'down' }).notices).toMatchObject([
+    { told: { severity: 'down' } },
+  ]);
+  const history = [...booted.history, coldBoot(90)];
+  expect(decide({ ...booted, told, history }).notices).toMatchObject([{ kind: 'incident' }]);
 });
 
 test('a failover that is published after the end of its incident begins no new one', () => {
