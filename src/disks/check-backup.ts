@@ -1,8 +1,8 @@
 // Checks a backup without restoring it.
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
 import { AgentError, messageOf } from '../common/error.js';
 import { markFailedCheck } from './failed-check.js';
-import { hasManifest, readManifest, type Manifest } from './manifest.js';
+import { DOMAIN_FILE, hasManifest, readManifest, type Manifest } from './manifest.js';
 import type { Reporter } from './reporter.js';
 import { DamagedImageError, StoredBackup, type VerifiedImages } from './stored-backup.js';
 
@@ -23,6 +23,11 @@ export async function checkBackup(
   try {
     const backup = await StoredBackup.open(directory);
     await backup.verify(disks, signal, report, verified).finally(() => backup.close());
+    if (!backup.hasOriginalXml)
+      throw new AgentError(
+        'refused',
+        `${join(directory, DOMAIN_FILE)} is missing or has changed: put the original back, or use another backup`,
+      );
     return manifest;
   } catch (error) {
     if (signal.aborted) throw error;
@@ -30,10 +35,17 @@ export async function checkBackup(
     if (!(await hasManifest(directory)))
       throw new AgentError('refused', `${directory} was deleted during the check: check another backup`);
     const damaged = error instanceof DamagedImageError ? [dirname(error.path)] : [];
+    const unmarked: string[] = [];
     for (const one of new Set([directory, ...damaged]))
       await markFailedCheck(one, messageOf(error)).catch((cause: unknown) => {
-        report.warn(`failed to mark ${one} as damaged: ${messageOf(cause)}; make a full backup`);
+        unmarked.push(`failed to mark ${one} as damaged (${messageOf(cause)})`);
       });
-    throw error;
+    if (unmarked.length === 0) throw error;
+    const message = [
+      messageOf(error),
+      ...unmarked,
+      'make a full backup, because the next one may build on the damage',
+    ].join('; ');
+    throw new AgentError('refused', message, { cause: error });
   }
 }

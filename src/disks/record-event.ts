@@ -1,6 +1,6 @@
 // Adds a completed backup or restore to the history. A failure of that is only a warning.
 import { wallClock } from '../common/clock.js';
-import { elide, messageOf } from '../common/error.js';
+import { AgentError, elide, messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { CAUSE_CHARACTERS } from '../history/events.js';
 import { recordWhileStopped } from '../history/record.js';
@@ -16,14 +16,23 @@ async function orWarn(what: string, recording: Promise<unknown>, report: Reporte
 }
 
 export function recordBackup(
-  { paths }: ConfiguredVm,
+  { paths, node }: ConfiguredVm,
   directory: string,
   { base }: Manifest,
   report: Reporter,
 ): Promise<void> {
-  const cause = `${base === undefined ? 'full' : 'incremental'}, to ${directory}`;
-  const request = { command: 'record-backup', cause } as const;
-  return orWarn('backup', askSupervisor(paths.supervisor_socket, request, limits.monitor_ms), report);
+  const cause = elide(`${base === undefined ? 'full' : 'incremental'}, to ${directory}`, CAUSE_CHARACTERS);
+  const asked = askSupervisor(
+    paths.supervisor_socket,
+    { command: 'record-backup', cause },
+    limits.monitor_ms,
+  );
+  // The checksums need no instance, so a backup can outlast it.
+  const recorded = asked.catch((error: unknown) => {
+    if (!(error instanceof AgentError) || error.code !== 'not-running') throw error;
+    return recordWhileStopped(paths, { kind: 'backup', time_ms: wallClock(), node, cause });
+  });
+  return orWarn('backup', recorded, report);
 }
 
 export function recordRestore(

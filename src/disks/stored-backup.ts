@@ -60,6 +60,12 @@ export class StoredBackup {
     return { bytes: chain[0].entry.bytes, source: `json:${JSON.stringify(blockOptionsOf(chain))}` };
   }
 
+  /** True for a backup without a checksum of its domain XML. */
+  get hasOriginalXml(): boolean {
+    const { domain_sha256 } = this.manifest;
+    return domain_sha256 === undefined || (this.xml !== undefined && sha256(this.xml) === domain_sha256);
+  }
+
   #chain(disk: string): Chain {
     const chain = this.#chains.get(disk);
     if (!chain) throw new Error(`the backup has no disk ${disk}`);
@@ -77,9 +83,7 @@ export class StoredBackup {
     report: Reporter,
     verified: VerifiedImages = new Map(),
   ): Promise<void> {
-    const { domain_sha256 } = this.manifest;
-    if (this.xml && domain_sha256 !== undefined && sha256(this.xml) !== domain_sha256)
-      report.warn(`${DOMAIN_FILE} has changed since the backup was made`);
+    if (this.xml && !this.hasOriginalXml) report.warn(`${DOMAIN_FILE} has changed since the backup was made`);
     const images = disks.flatMap((disk) => this.#chain(disk));
     const total = images.reduce((sum, { file }) => sum + file.bytes, 0);
     let done = 0;

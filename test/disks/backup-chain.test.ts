@@ -221,3 +221,16 @@ test('a cancelled check, and one of a directory without a backup, mark nothing',
     [],
   );
 });
+
+test('a check fails if the domain XML is missing or has changed', async () => {
+  const manifest = JSON.parse(await readFile(path('c/backup.json'), 'utf8')) as object;
+  await writeFile(path('c/backup.json'), JSON.stringify({ ...manifest, domain_sha256: '0'.repeat(64) }));
+  await writeFile(path('c/domain.xml'), '<domain/>');
+  await expect(checkBackup(path('c'), signal, report)).rejects.toThrow(
+    'domain.xml is missing or has changed',
+  );
+  await rm(path('c/domain.xml'));
+  await expect(checkBackup(path('c'), signal, report)).rejects.toThrow(
+    'domain.xml is missing or has changed',
+  );
+});
