@@ -235,6 +235,7 @@ test('the node attributes and the fencing constraint keep their names', () => {
     candidate: 'kemari-candidate-vm1',
     cause: 'kemari-cause-vm1',
     hazards: 'kemari-hazards-vm1',
+    guest_end: 'kemari.ended.vm1',
     history: 'kemari.history.vm1',
     host_warning: 'kemari.warning.vm1',
     media: 'kemari.media.vm1',

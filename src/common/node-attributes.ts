@@ -41,6 +41,8 @@ export const NODE_ATTRIBUTES = {
   media: { name: 'kemari.media.RESOURCE', write: 'private', lifetime: 'instance', is_restored: true },
   /** The events of the VM that the node knows. See `history/record.ts`. */
   history: { name: 'kemari.history.RESOURCE', write: 'private', lifetime: 'node', is_restored: true },
+  /** When and how the guest last ended without a stop. The history gives it as the cause of the cold boot. */
+  guest_end: { name: 'kemari.ended.RESOURCE', write: 'private', lifetime: 'node', is_restored: false },
   /** Why the host may be about to fail. The history gives it as the cause of a move. */
   host_warning: {
     name: 'kemari.warning.RESOURCE',

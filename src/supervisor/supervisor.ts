@@ -158,13 +158,14 @@ export class Supervisor {
       }
       case 'stop': {
         const hasFailed = this.#parts.store.model.phase === 'lost';
+        // A failover may be waiting for this stop.
+        if (hasFailed) void this.#history.finish();
         // The stop replaces the phase that tells of a failure.
         this.#reporter.reportFailure();
         await Promise.all([
           state.cleanup.discountPowerOff(state.local),
           this.#stopper.stop(request.shutdown_ms, request.shutdown_mode ?? 'acpi'),
         ]);
-        // A failover may be waiting for this stop.
         if (!hasFailed) await this.#history.finish();
         break;
       }
@@ -200,6 +201,8 @@ export class Supervisor {
         break;
       case 'health':
         state.health.note(request.sick);
+        // The history must see the failed check before the demote ends the guest.
+        if (request.sick !== null) state.refreshSoon();
         break;
       case 'host':
         this.#reporter.noteHost(request.trouble);

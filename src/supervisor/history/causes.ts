@@ -13,6 +13,7 @@ export interface NodeEvidence {
   readonly status: NodeStatus | undefined;
   /** The values of its attributes. */
   readonly last_failure: string | undefined;
+  readonly guest_end: string | undefined;
   readonly host_warning: string | undefined;
   readonly protection: string | undefined;
 }
@@ -27,10 +28,11 @@ export function causeOn(
   earlier: readonly HistoryEvent[],
 ): string | undefined {
   const { node, status, host_warning } = evidence;
-  const failure = recentFailure(evidence.last_failure, event, earlier);
+  const failure = recentText(evidence.last_failure, event, earlier);
   if (failure !== undefined) return `the instance on ${node} failed: ${failure}`;
+  if (event.kind === 'cold-boot') return recentText(evidence.guest_end, event, earlier);
   // A node whose guest has failed did not leave in order, whatever its state is now.
-  if (event.kind === 'failover' || event.kind === 'cold-boot') return undefined;
+  if (event.kind === 'failover') return undefined;
   if (status?.shutdown) return `Pacemaker was stopping on ${node}`;
   if (status && (!status.online || status.unclean || status.pending)) return `${node} left the cluster`;
   if (status?.standby) return `${node} was in standby`;
@@ -39,8 +41,8 @@ export function causeOn(
   return typeof trouble === 'string' ? `${node} had a problem: ${trouble}` : undefined;
 }
 
-/** The attribute stays until a cleanup. A failure from before the last start or sync has already had its effect. */
-function recentFailure(
+/** Reads `TIME: TEXT`. The attribute outlasts its instance, and a value from before the last start or sync has had its effect. */
+function recentText(
   value: string | undefined,
   event: HistoryEvent,
   earlier: readonly HistoryEvent[],
@@ -60,17 +62,21 @@ type Stored = Pick<NodeState, 'generation' | 'owner' | 'sync'>;
 
 /**
  * @param states the persistent states of all nodes, from before the boot
- * @returns `suspect` is the node on which the guest has ended without a shutdown
+ * @returns `suspect` is the node on which the guest has ended
  */
-export function coldBootCause(states: readonly Stored[]): {
+export function coldBootCause(
+  states: readonly Stored[],
+  isForced: boolean,
+): {
   readonly cause: string;
   readonly suspect: string | null;
 } {
   const generation = Math.max(...states.map((state) => state.generation));
   const newest = states.filter((state) => state.generation === generation);
   if (generation === 0) return { cause: 'first start', suspect: null };
-  if (newest.some(({ sync }) => sync === 'clean')) return { cause: 'start after a stop', suspect: null };
+  if (isForced) return { cause: "an administrator chose this node's disks", suspect: null };
   const suspect = newest.find(({ owner }) => owner !== null)?.owner ?? null;
+  if (newest.some(({ sync }) => sync === 'clean')) return { cause: 'start after a stop', suspect };
   const where = suspect === null ? '' : ` on ${suspect}`;
   return { cause: `it ended${where} without a shutdown, and no replica took over`, suspect };
 }

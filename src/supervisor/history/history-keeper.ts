@@ -6,7 +6,9 @@ import { bounded } from '../../common/bounded.js';
 import { monotonic, wallClock } from '../../common/clock.js';
 import { elide, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
+import type { AttributeKey } from '../../common/node-attributes.js';
 import { SerialQueue } from '../../common/serial-queue.js';
+import { formatTimestamp } from '../../common/timestamp.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import {
   CAUSE_CHARACTERS,
@@ -17,7 +19,7 @@ import {
 } from '../../history/events.js';
 import { fromAttribute, loadEvents, saveEvents, toAttribute } from '../../history/record.js';
 import type { SupervisorParts } from '../cluster/parts.js';
-import type { Condition } from '../model/condition.js';
+import { attributeText, type Condition } from '../model/condition.js';
 import type { GuestStart } from '../model/store.js';
 import { causeOn, coldBootCause, type NodeEvidence } from './causes.js';
 
@@ -49,6 +51,8 @@ export class HistoryKeeper {
   #period: (Draft & { event: EventOf<'unprotected'> }) | undefined;
   #lastStart: EventOf<'unprotected'>['after'];
   #hasReplica = false;
+  /** The last condition of the running guest. */
+  #condition: Condition | undefined;
   #isFailing = false;
 
   constructor(parts: SupervisorParts) {
@@ -61,7 +65,7 @@ export class HistoryKeeper {
     this.#endPeriod();
     this.#lastStart = start.kind;
     if (start.kind === 'cold-boot') {
-      const { cause, suspect } = coldBootCause(start.states);
+      const { cause, suspect } = coldBootCause(start.states, start.is_forced);
       this.#note({ event: { ...own, kind: start.kind, cause, number: 1 }, suspect });
       return;
     }
@@ -88,6 +92,8 @@ export class HistoryKeeper {
     // A new secondary fetches what has happened in its absence.
     if (hasReplica && !this.#hasReplica) store.update({ history_at: monotonic() });
     this.#hasReplica = hasReplica;
+    if (state === 'ended') this.#reportEnd();
+    this.#condition = condition;
     const after = condition && this.#lastStart;
     if (condition) this.#lastStart = undefined;
     const role = condition?.name === 'unready' ? 'secondary' : 'primary';
@@ -136,6 +142,18 @@ export class HistoryKeeper {
     await bounded('writing the history', Promise.all(writes), FINISH_MS).catch(this.#warn);
   }
 
+  /** Tells the node that boots the guest next why it has ended. */
+  #reportEnd(): void {
+    if (!this.#condition) return;
+    const { launch, store } = this.#parts;
+    const { name, reason } = this.#condition;
+    const how =
+      name === 'unhealthy' || name === 'crashed'
+        ? `was stopped on ${launch.node}: ${reason ?? name}`
+        : `powered off on ${launch.node}`;
+    store.update({ guest_end: `${formatTimestamp(wallClock())}: it ${attributeText(how)}` });
+  }
+
   #note(draft: Draft): void {
     draft.event.cause = elide(draft.event.cause, CAUSE_CHARACTERS);
     this.#drafts = [...this.#drafts.filter((one) => one !== draft), draft].slice(-EVENTS_PER_KIND);
@@ -159,15 +177,15 @@ export class HistoryKeeper {
   /** A failed query leaves its part of the evidence out. */
   async #evidenceOn(node: string, { kind }: HistoryEvent): Promise<NodeEvidence> {
     const { cluster } = this.#parts;
-    const valueOf = async (
-      key: 'last_failure' | 'host_warning' | 'protection',
-    ): Promise<string | undefined> => (await cluster.attribute(key)).get(node);
+    const valueOf = async (key: AttributeKey): Promise<string | undefined> =>
+      (await cluster.attribute(key)).get(node);
     const isFailure = kind === 'failover' || kind === 'cold-boot';
     const status = isFailure ? undefined : await cluster.status(limits.shared_answer_ms).catch(this.#warn);
     return {
       node,
       status: status?.nodes.find(({ name }) => name === node),
       last_failure: await valueOf('last_failure'),
+      guest_end: kind === 'cold-boot' ? await valueOf('guest_end') : undefined,
       host_warning: kind === 'move' ? await valueOf('host_warning') : undefined,
       protection: kind === 'move' ? await valueOf('protection') : undefined,
     };

@@ -29,6 +29,7 @@ export function desiredAttributes(model: Model, score: string | null, now: numbe
     ...journalAttributes(model),
     sync_points: model.sync_points,
     history: model.history,
+    guest_end: model.guest_end,
     host_warning: isActive(model) ? model.host_warning : model.host_warning && null,
     pending: isActive(model) ? model.pending : model.pending && null,
     silent_link: witness === undefined ? undefined : silentLink(model, isHeld),

@@ -91,6 +91,7 @@ export interface Model {
   readonly forced_boot?: string;
   readonly settings?: string;
   readonly history?: string;
+  readonly guest_end?: string;
   /** See `fencing/hung-primary.ts`. */
   readonly hang_report?: string | null;
   readonly takeover_offer?: { readonly value: string; readonly until: number };

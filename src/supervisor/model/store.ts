@@ -9,6 +9,7 @@ export type GuestStart =
   /** `states` are those of all nodes before the boot. */
   | {
       readonly kind: 'cold-boot';
+      readonly is_forced: boolean;
       readonly states: readonly Pick<NodeState, 'generation' | 'owner' | 'sync'>[];
     }
   /** `heard_at` is the time of the last message from the old primary. */

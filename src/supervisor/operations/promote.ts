@@ -229,6 +229,7 @@ export class Promoter {
       await this.#resume(engine, decision, unfenced, timeoutMs);
       this.#noteResume(engine, seen_at);
     } else {
+      const { is_forced } = this.#state.bootWatch.evidence;
       const states = [durable, ...this.#state.bootWatch.peers.values()].filter((one) => one !== undefined);
       await stateStore
         .beginGeneration({ generation, sync, journal: undefined }, () =>
@@ -240,7 +241,7 @@ export class Promoter {
             ? new AgentError('refused', error.message, { cause: error })
             : error;
         });
-      this.#parts.store.emit('started', { kind: 'cold-boot', states });
+      this.#parts.store.emit('started', { kind: 'cold-boot', states, is_forced });
     }
     this.#logPromotion(decision, unfenced);
     return mode;

@@ -1,13 +1,16 @@
 // What `kemari history`, status and the metrics tell after the cluster has healed.
 import { beforeAll, expect, test } from 'vitest';
 import type { EventJson } from '../../../src/history/event-json.js';
-import { moveCommand } from '../../lab/kemari/resource.js';
+import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
+import { ask } from '../../lab/kemari/guest-shell.js';
+import { createCommand, moveCommand } from '../../lab/kemari/resource.js';
 import { Traffic } from '../../lab/traffic/traffic.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { startTraffic, useProtectedGuest } from '../hooks.js';
 import { pcsResource } from '../operations/disk-commands.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
 
+const SHELL_PORT = 7001;
 const WAIT = { timeout_ms: 120_000, interval_ms: 1000 };
 
 let guest: ProtectedGuest;
@@ -15,7 +18,9 @@ beforeAll(async () => {
   guest = await ProtectedGuest.hosts({ default_timers: true, fence_duration_s: 10 });
   const disk = { source: '/var/lib/vm1.img' };
   for (const node of guest.lab.nodes) await guest.lab.node(node).run(['truncate', '-s', '16M', disk.source]);
-  await guest.create({ memory_mib: 128, disk }, { disk_mode: 'replicated' });
+  const xml = domainXml({ memory_mib: 128, disk }).replace('</cmdline>', ' kemari.shell=1</cmdline>');
+  await writeDomain(guest.lab, RESOURCE, xml);
+  await guest.lab.node('n1').run(createCommand(RESOURCE, { disk_mode: 'replicated' }));
 });
 useProtectedGuest(() => guest);
 
@@ -98,7 +103,13 @@ test('the events outlast a power failure of all nodes and a damaged record', asy
   expect(await kemari('n2', 'status')).toMatch(
     /cold boot .* the guest lost its memory: it ended on n\d without a shutdown/,
   );
+});
+
+test('a guest that powers itself off differs from a planned start', async () => {
   await Traffic.guestIsUp(guest.lab, guest.address);
+  await ask(guest.lab, SHELL_PORT, '(sleep 1; busybox poweroff -f) & echo sent');
+  const boots = (await history('cold-boot', 3)).filter(({ kind }) => kind === 'cold-boot');
+  expect(boots.at(-1)?.cause).toMatch(/^it powered off on n\d$/);
 });
 
 test('both nodes show a restore of a disabled VM', async () => {

@@ -6,6 +6,7 @@ import { failover, period } from '../../history/samples.js';
 const AT = Date.UTC(2027, 0, 2, 3, 4, 10);
 const FAILED = { last_failure: '2027-01-02 03:04:08Z: QEMU was killed' };
 const MOVE: HistoryEvent = { kind: 'move', time_ms: AT, node: 'n2', from: 'n1', cause: '' };
+const BOOT: HistoryEvent = { kind: 'cold-boot', time_ms: AT, node: 'n2', cause: '', number: 1 };
 const node = (change: object) => ({
   status: {
     name: 'n1',
@@ -28,9 +29,22 @@ test.for<[Partial<NodeEvidence>, HistoryEvent, HistoryEvent[], string | undefine
   [{ ...node({}), host_warning: 'a fan has failed' }, MOVE, [], 'n1 had a problem: a fan has failed'],
   [{ protection: 'unready: br0 has no uplink' }, MOVE, [], 'n1 had a problem: br0 has no uplink'],
   [node({}), MOVE, [], undefined],
+  [{ guest_end: '2027-01-02 03:04:08Z: it powered off on n1' }, BOOT, [], 'it powered off on n1'],
+  [
+    { guest_end: '2027-01-02 03:04:01Z: it powered off on n1' },
+    BOOT,
+    [{ ...BOOT, time_ms: AT - 5000 }],
+    undefined,
+  ],
   [node({ online: false }), period(AT), [], 'n1 left the cluster'],
 ])('the evidence %j explains %j', ([evidence, event, earlier, expected]) => {
-  const none = { status: undefined, last_failure: undefined, host_warning: undefined, protection: undefined };
+  const none = {
+    status: undefined,
+    last_failure: undefined,
+    guest_end: undefined,
+    host_warning: undefined,
+    protection: undefined,
+  };
   expect(causeOn({ node: 'n1', ...none, ...evidence }, event, earlier)).toBe(expected);
 });
 
@@ -40,9 +54,10 @@ test('a cold boot follows the newest state of all nodes', () => {
     owner: 'n1',
     sync,
   });
-  expect(coldBootCause([state(0, 'none')])).toEqual({ cause: 'first start', suspect: null });
-  expect(coldBootCause([state(4, 'outdated'), state(4, 'clean')]).cause).toBe('start after a stop');
-  expect(coldBootCause([state(3, 'clean'), state(4, 'solo')])).toEqual({
+  expect(coldBootCause([state(0, 'none')], false)).toEqual({ cause: 'first start', suspect: null });
+  expect(coldBootCause([state(4, 'outdated'), state(4, 'clean')], false).cause).toBe('start after a stop');
+  expect(coldBootCause([state(4, 'clean')], true).cause).toMatch('an administrator chose');
+  expect(coldBootCause([state(3, 'clean'), state(4, 'solo')], false)).toEqual({
     cause: 'it ended on n1 without a shutdown, and no replica took over',
     suspect: 'n1',
   });
