@@ -23,7 +23,7 @@ import { attributeText, type Condition } from '../model/condition.js';
 import type { GuestStart } from '../model/store.js';
 import { causeOn, coldBootCause, type NodeEvidence } from './causes.js';
 
-/** How long a stop waits for the file. */
+/** How long a stop waits for the causes, and then for the file. */
 const FINISH_MS = 1000;
 
 const AFTER = {
@@ -137,6 +137,11 @@ export class HistoryKeeper {
     this.#endPeriod();
     // A write without the file's events would lose them.
     if (this.#drafts.length === 0 || !this.#saved) return;
+    // A failed instance may hold up a failover, so it asks for no causes.
+    const explained = this.#parts.store.model.failure
+      ? []
+      : this.#drafts.map((draft) => this.#explain(draft));
+    await bounded('finding the causes', Promise.all(explained), FINISH_MS).catch(this.#warn);
     this.#commit(this.#drafts);
     const writes = [this.#writes.run(() => Promise.resolve()), this.#parts.attributes.settle(['history'])];
     await bounded('writing the history', Promise.all(writes), FINISH_MS).catch(this.#warn);

@@ -52,8 +52,8 @@ test('a failover causes no query and no write until the exchange', async () => {
 
 test('a stop ends and stores the period without protection', async () => {
   const { keeper, paths } = await keeperOf();
-  keeper.see({ name: 'unprotected', reason: 'no secondary is connected' }, engine('solo'));
   await keeper.exchange();
+  keeper.see({ name: 'unprotected', reason: 'no secondary is connected' }, engine('solo'));
   await keeper.finish();
   expect(await loadEvents(paths)).toMatchObject([
     { cause: 'n1 was in standby', end_ms: expect.any(Number) as number },
