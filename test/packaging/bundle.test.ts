@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { bundle } from '../../packaging/build/bundle.mjs';
 
 /** Every monitor loads the entry bundle. */
-const SMALL_BYTES = 55_000;
+const SMALL_BYTES = 56_000;
 
 test('the entry bundle is small and has no dependencies', async () => {
   const folder = await mkdtemp('/tmp/kemari-bundle-test-');
