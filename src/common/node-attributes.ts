@@ -1,4 +1,5 @@
 // Every node attribute of a VM. The names and values are a stable interface: see docs/reference/compatibility.md.
+// The alert agent and the backup job name their own attributes, because those also depend on a recipient or a directory.
 
 export interface NodeAttribute {
   /**
