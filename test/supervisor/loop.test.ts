@@ -108,12 +108,13 @@ describe('the attributes', () => {
     },
   );
 
-  test('a stop deletes them', async () => {
+  test('a stop deletes them, except for the history', async () => {
     const node = await steady('in-sync');
     const stopped = node.supervisor.perform({ v: 1, id: 1, command: 'stop', shutdown_ms: 0 });
     await wait(1000);
     await stopped;
-    expect([...node.cluster.attributes].filter(([, byNode]) => byNode.size > 0)).toEqual([]);
+    const remaining = [...node.cluster.attributes].filter(([, byNode]) => byNode.size > 0);
+    expect(remaining.map(([name]) => name)).toEqual(['kemari.history.vm1']);
   });
 });
 
@@ -192,8 +193,9 @@ describe('the schedule', () => {
     const { cluster } = await steady('protected');
     await wait(300_000);
     expect(cluster.calls.filter((call) => call.endsWith(SCORE))).toHaveLength(5);
-    // Ten verifications, ten searches for degraded entries, four checks of the settings, and nine of the next start.
-    expect(cluster.calls.length).toBeLessThanOrEqual(33);
+    // Ten verifications, ten searches for degraded entries, four checks of the settings, nine of the next start, and five
+    // exchanges of the history.
+    expect(cluster.calls.length).toBeLessThanOrEqual(38);
   });
 
   test('a frozen primary polls quickly for 30 s, and then once a second', async () => {

@@ -13,6 +13,8 @@ const SLOW_READ_PAUSE_MS = 30_000;
 
 /** A new event waits this long for its record. The cluster then knows its cause. */
 const HISTORY_DELAY_MS = 2000;
+/** The same during the fencing of the old primary. Other VMs may still wait for their promotions. */
+const HISTORY_FAILOVER_MS = 15_000;
 /** How often a node copies the events of the others. */
 const HISTORY_POLL_MS = 60_000;
 
@@ -169,9 +171,10 @@ export const SCHEDULE = {
   pending: whenQuiet(({ observation }, last) =>
     observation?.engine ? last.ended_at + limits.pending_check_ms : Infinity,
   ),
-  history: whenQuiet(({ started_at, history_at = started_at }, last) => {
+  history: whenQuiet(({ started_at, history_at = started_at, unfenced }, last) => {
     const poll = after(started_at, last, HISTORY_POLL_MS);
-    return last.began_at <= history_at ? Math.min(history_at + HISTORY_DELAY_MS, poll) : poll;
+    const due = last.began_at <= history_at ? Math.min(history_at + HISTORY_DELAY_MS, poll) : poll;
+    return Math.max(due, (unfenced?.at ?? -Infinity) + HISTORY_FAILOVER_MS);
   }),
   cib_file: everyTick,
   /**

@@ -87,6 +87,7 @@ test.for<[Job, Partial<Model>, number[]]>([
   ['probe_record', { probed_at: undefined }, []],
   ['history', {}, [2, 62, 122, 182, 242]],
   ['history', { history_at: 0, cib_held_until: 15_000 }, [15, 75, 135, 195, 255]],
+  ['history', { history_at: 0, unfenced: { node: 'n1', at: 0 } }, [15, 75, 135, 195, 255]],
   ['history', { history_at: 0, operations: ['promote'] }, []],
   ['degraded', { protected_at: 0 }, [10, 40, 70, 100, 130]],
   ['degraded', { protected_at: 0, operations: ['demote'] }, []],
