@@ -20,6 +20,8 @@ beforeAll(async () => {
   guest = await ProtectedGuest.hosts();
   const { lab } = guest;
   await shell('n1', `qemu-img create -f qcow2 ${IMAGE} ${VERIFIER_DISK_SIZE}`);
+  // A backup skips holes. This data, behind the verifier's entries, makes one at 1 MiB/s outlast the steps of its test.
+  await shell('n1', `qemu-io -c 'write 440M 64M' ${IMAGE}`);
   const xml = domainXml({ disk: { source: IMAGE, format: 'qcow2' } }).replace('</os>', `${UEFI}</os>`);
   await writeDomain(lab, RESOURCE, xml);
   await lab.node('n1').run(createCommand(RESOURCE, { disk_mode: 'vda:shared;nvram:replicated' }));
