@@ -33,7 +33,7 @@ test("an armed pair passes the check, and status names Pacemaker's waits until t
   expect((await run('kemari', 'metrics')).stdout).toContain(`kemari_vm_failover_waits{vm="${RESOURCE}"} 1`);
   await pcs('property', 'set', '--force', ...Object.entries(EARLY_PROPERTIES).map((pair) => pair.join('=')));
   await pcs('resource', 'meta', RESOURCE, 'requires=quorum');
-  await checked(0, /witness +armed, n\d$/);
+  await checked(0, /witness +armed, n\d\n(?! +failover )/);
   expect((await run('kemari', 'doctor')).stdout).toContain(`ok    witness of ${RESOURCE}: the pair is armed`);
 });
 
