@@ -98,6 +98,16 @@ test('the replica resumes although a constraint prefers the node whose QEMU has 
   await convergesOn(guest, primary);
 });
 
+/**
+ * A monitor that begins within a second of a hang fails before the primary's request, and Pacemaker's stop then ends the
+ * engine. Waits for two monitors, because the reload after a cleanup can come late, and starts one at once.
+ */
+async function afterMonitors(node: string): Promise<void> {
+  const runs = "pgrep -f '^/usr/lib/ocf/resource.d/kemari/vm monitor' >/dev/null";
+  const script = `for _ in 1 2; do until ${runs}; do sleep 0.01; done; while ${runs}; do sleep 0.01; done; done`;
+  await guest.lab.node(node).run(['sh', '-c', script], { timeout_ms: 120_000 });
+}
+
 test.for(['idle', 'busy'])(
   "the supervisor ends the secondary's hung engine while Pacemaker is %s",
   async (load) => {
@@ -106,6 +116,7 @@ test.for(['idle', 'busy'])(
     const kills = await count(KILLED);
     const acknowledgements = await count(ACKNOWLEDGED);
     const hang = async (pair: Pair) => {
+      if (load === 'idle') await afterMonitors(pair.secondary);
       await signal({ ...pair, guest, traffic }, 'secondary', 'engine', 'STOP');
       await answersAgain({ ...pair, guest, traffic });
       // The guest may run unprotected so briefly that a poll of its state would miss it.
