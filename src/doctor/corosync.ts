@@ -1,7 +1,5 @@
 import { parseCmap } from '../pacemaker/corosync-links.js';
-
-/** The defaults of corosync.conf(5) and corosync-qdevice(8). */
-export const DEFAULT_TIMERS = { token_ms: 3000, device_ms: 10_000 } as const;
+import { DEFAULT_TIMERS } from '../pacemaker/corosync-timers.js';
 
 /** The Corosync settings that decide the outcome of a network partition. */
 export interface CorosyncSettings {

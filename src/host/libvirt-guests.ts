@@ -1,6 +1,7 @@
 // Reads the settings that decide which URIs libvirt-guests.service connects to.
 import { lstat, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { variableOf } from '../common/environment-file.js';
 
 /** Debian's and RHEL's. */
 const SERVICE_FILES = ['/etc/default/libvirt-guests', '/etc/sysconfig/libvirt-guests'] as const;
@@ -14,13 +15,6 @@ export interface GuestsService {
   readonly uris: readonly string[];
 }
 
-/** The last value of a variable in a shell script or in libvirt.conf. */
-function setting(text: string | undefined, name: string): string | undefined {
-  const pattern = new RegExp(`^[ \\t]*${name}[ \\t]*=[ \\t]*(?:"([^"]*)"|'([^']*)'|(\\S*))`, 'gm');
-  const [, double, single, bare] = [...(text ?? '').matchAll(pattern)].at(-1) ?? [];
-  return double ?? single ?? bare;
-}
-
 /** @returns undefined unless the service is enabled */
 export async function readGuestsService(root = '/'): Promise<GuestsService | undefined> {
   if (!(await lstat(join(root, ENABLED_LINK)).catch(() => undefined))) return undefined;
@@ -29,8 +23,8 @@ export async function readGuestsService(root = '/'): Promise<GuestsService | und
   const isRhel = debian === undefined && (await lstat(join(root, '/etc/sysconfig')).catch(() => undefined));
   const entries = (client ?? '').replace(/^[ \t]*#.*$/gm, '').matchAll(/["']([\w-]+)=([^"']+)["']/g);
   const aliases = new Map([...entries].map(([, alias, uri]) => [alias, uri]));
-  const listed = setting(debian ?? rhel, 'URIS') ?? 'default';
-  const fallback = setting(debian ?? rhel, 'LIBVIRT_DEFAULT_URI') ?? setting(client, 'uri_default');
+  const listed = variableOf(debian ?? rhel, 'URIS') ?? 'default';
+  const fallback = variableOf(debian ?? rhel, 'LIBVIRT_DEFAULT_URI') ?? variableOf(client, 'uri_default');
   const uris = (listed.match(/\S+/g) ?? []).map((uri) => (uri === 'default' ? (fallback ?? uri) : uri));
   return { file: SERVICE_FILES[isRhel ? 1 : 0], uris: uris.map((uri) => aliases.get(uri) ?? uri) };
 }

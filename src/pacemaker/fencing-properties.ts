@@ -9,7 +9,7 @@ import { isDcOlderThan } from './dc-version.js';
  */
 export function fencingPropertyValues(
   properties: Element,
-  suffix: 'enabled' | 'watchdog-timeout' | 'max-attempts',
+  suffix: 'enabled' | 'watchdog-timeout' | 'max-attempts' | 'timeout',
 ): string[] {
   const valuesOf = (name: string): string[] =>
     descendants(properties, 'nvpair')
@@ -25,6 +25,11 @@ export function isUnfenced(properties: Element): boolean {
   return fencingPropertyValues(properties, 'enabled').some(isNo);
 }
 
+/** How the names of these properties begin in this cluster. Once set, a new name hides the deprecated one. */
+export function fencingPrefix(cib: Element): 'stonith' | 'fencing' {
+  return isDcOlderThan(cib, '3.0.2') ? 'stonith' : 'fencing';
+}
+
 /** The command that turns fencing on. It avoids the deprecated name wherever the cluster knows the new one. */
 export function enableFencingCommand(cib: Element): string {
   const isRenamed = descendants(cib, 'crm_config').some((properties) =>
@@ -32,6 +37,5 @@ export function enableFencingCommand(cib: Element): string {
       ({ attributes }) => attributes.get('name') === 'fencing-enabled' && isNo(attributes.get('value')),
     ),
   );
-  const name = isRenamed || !isDcOlderThan(cib, '3.0.2') ? 'fencing-enabled' : 'stonith-enabled';
-  return `pcs property set ${name}=true`;
+  return `pcs property set ${isRenamed ? 'fencing' : fencingPrefix(cib)}-enabled=true`;
 }

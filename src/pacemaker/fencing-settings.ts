@@ -1,7 +1,12 @@
 // Reads the fencing configuration from the CIB of Pacemaker 2.1 and 3.0. Pure.
 import { descendants, type Element } from '../common/xml.js';
 import { isYes } from './cib.js';
-import { enableFencingCommand, fencingPropertyValues, isUnfenced } from './fencing-properties.js';
+import {
+  enableFencingCommand,
+  fencingPrefix,
+  fencingPropertyValues,
+  isUnfenced,
+} from './fencing-properties.js';
 import { nonPowerFenceAgent } from './power-fencing.js';
 import { time } from './quantities.js';
 import { pairsOf, primitives, type Primitive } from './resources.js';
@@ -19,16 +24,30 @@ export interface FencingDevice {
   readonly delay_max_ms: number;
 }
 
+export interface FencingTimeouts {
+  /** Begins the names of both properties. */
+  readonly prefix: 'stonith' | 'fencing';
+  /** stonith-watchdog-timeout. A negative value makes Pacemaker calculate it. */
+  readonly wait_ms: number | 'auto';
+  /** stonith-timeout. */
+  readonly limit_ms: number;
+}
+
 export interface FencingSettings {
   readonly fencing: boolean;
   /** The command that turns fencing on. */
   readonly enable_command: string;
   /** The agent of a fencing device that does not power its target off. */
   readonly non_power_agent: string | undefined;
+  /** sbd runs on the DC. */
+  readonly has_watchdog: boolean;
+  readonly timeouts: FencingTimeouts;
   /** The cluster relies on watchdog-only SBD. */
   readonly diskless: boolean;
   readonly devices: ReadonlyMap<string, FencingDevice>;
 }
+
+const DEFAULT_LIMIT_MS = 60_000;
 
 /** Accepts up to one day. */
 const TIME = time(1, 0, 86_400_000_000);
@@ -43,12 +62,16 @@ export function readFencingSettings(cib: Element): FencingSettings {
   const [properties] = descendants(cib, 'crm_config');
   const values = properties ? pairsOf(properties) : new Map<string, string>();
   const [watchdog = '0'] = properties ? fencingPropertyValues(properties, 'watchdog-timeout') : [];
+  const [limit] = properties ? fencingPropertyValues(properties, 'timeout') : [];
+  const wait_ms = watchdog.trim().startsWith('-') ? 'auto' : timeOf(watchdog);
+  const has_watchdog = isYes(values.get('have-watchdog'));
   return {
     fencing: properties === undefined || !isUnfenced(properties),
     enable_command: enableFencingCommand(cib),
     non_power_agent: nonPowerFenceAgent(cib),
-    // A negative value makes Pacemaker calculate the timeout.
-    diskless: isYes(values.get('have-watchdog')) && (watchdog.startsWith('-') || timeOf(watchdog) > 0),
+    has_watchdog,
+    timeouts: { prefix: fencingPrefix(cib), wait_ms, limit_ms: timeOf(limit) || DEFAULT_LIMIT_MS },
+    diskless: has_watchdog && wait_ms !== 0,
     devices: new Map(
       primitives(cib)
         .filter(({ base }) => base.attributes.get('class') === 'stonith')

@@ -1,5 +1,5 @@
 // Estimates how long a guest's clients wait after the loss of a node. Pure.
-import type { Timers } from './timers.js';
+import type { Timers } from '../pacemaker/corosync-timers.js';
 
 /** The time in which the witness grants a claim and the node acts on it. */
 const WITNESS_MS = 1000;

@@ -2,6 +2,7 @@
 import { canLoseQuorum, SBD_RESET } from '../doctor/examine-quorum-loss.js';
 import type { VmSettings } from '../doctor/settings.js';
 import { actionLimitInEffect, advisedActionLimit, LOWEST_THRESHOLD } from '../pacemaker/action-limit.js';
+import { timersOf } from '../pacemaker/corosync-timers.js';
 import { timeOf } from '../pacemaker/fencing-settings.js';
 import { advisedTransitionDelay, EARLY_PROPERTIES } from '../pacemaker/early-promotion.js';
 import { operationHazards } from '../pacemaker/hazards.js';
@@ -22,7 +23,7 @@ import {
 import type { FenceTime, GapEvidence, TuneEvidence, VmEvidence } from './evidence.js';
 import { isPromotedEarly, isRemovable } from './examine-tuning.js';
 import { expectedGaps, type GapInputs, type Gaps } from './gap.js';
-import { planTimers, timersOf } from './timers.js';
+import { planTimers } from './timers.js';
 import { chooseWitness } from './witness.js';
 
 export interface VmForecast {

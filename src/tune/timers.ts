@@ -1,5 +1,14 @@
 // Chooses Corosync's timers and the timeout of the quorum device. Pure.
-import { DEFAULT_TIMERS } from '../doctor/corosync.js';
+import {
+  CONSENSUS_FACTOR,
+  DEFAULT_TIMERS,
+  HEARTBEAT_FACTOR,
+  numberOf,
+  SHORTEST_DEVICE_TIMEOUT_MS,
+  timersOf,
+  type Cmap,
+  type Timers,
+} from '../pacemaker/corosync-timers.js';
 import { PREFERENCE_KEY } from '../pacemaker/device-preference.js';
 import { hangThresholdOf } from '../pacemaker/hang-threshold.js';
 import type { Advice, Change, CommandLine, Proposal } from './change.js';
@@ -13,42 +22,12 @@ export const TOKEN_RANGE_MS = { min: 300, max: 60_000 } as const;
 
 /** The defaults of corosync.conf(5) and corosync-qdevice(8). */
 const COROSYNC = { ...DEFAULT_TIMERS, coefficient_ms: 650, retransmits: 4, join_ms: 50 };
-/** The default consensus timeout, and the lowest that is safe with three or more nodes, relative to the token. */
-const CONSENSUS_FACTOR = 1.2;
 /** Corosync refuses to start with a shorter timeout. */
 const SHORTEST_TIMER_MS = 30;
 /** Larger clusters keep their token_coefficient. */
 const SMALL_CLUSTER_NODES = 5;
-/** corosync-qdevice sends a heartbeat after 0.8 times its timeout, and at most one per second. */
-const HEARTBEAT_FACTOR = 0.8;
-const SHORTEST_DEVICE_TIMEOUT_MS = 1250;
 /** corosync-qnetd drops a node within 1.2 times the timeout. With this factor, that ends before Corosync's detection. */
 const DEVICE_TIMEOUT_PER_TOKEN = 1.75;
-
-/** The values in effect. The token includes token_coefficient. */
-export interface Timers {
-  readonly token_ms: number;
-  readonly consensus_ms: number;
-  /** Undefined without a quorum device. */
-  readonly device_ms: number | undefined;
-}
-
-type Cmap = ReadonlyMap<string, string>;
-
-function numberOf(cmap: Cmap, key: string, fallback: number): number {
-  return Number(cmap.get(key) ?? fallback);
-}
-
-export function timersOf(cmap: Cmap): Timers {
-  const token_ms = numberOf(cmap, 'runtime.config.totem.token', COROSYNC.token_ms);
-  return {
-    token_ms,
-    consensus_ms: numberOf(cmap, 'runtime.config.totem.consensus', CONSENSUS_FACTOR * token_ms),
-    device_ms: cmap.has('quorum.device.model')
-      ? numberOf(cmap, 'quorum.device.timeout', COROSYNC.device_ms)
-      : undefined,
-  };
-}
 
 export interface TimerPlan extends Proposal {
   readonly timers: Timers;
