@@ -4,6 +4,7 @@ import { messageOf, quote } from '../common/error.js';
 import type { Element } from '../common/xml.js';
 import type { ClusterStatus } from '../pacemaker/cluster-status.js';
 import { parseCmap } from '../pacemaker/corosync-links.js';
+import type { Cmap } from '../pacemaker/corosync-timers.js';
 import { fencingHazards } from '../pacemaker/fencing-hazards.js';
 import { readFencingSettings } from '../pacemaker/fencing-settings.js';
 import { hazardsOf, type Hazard } from '../pacemaker/hazards.js';
@@ -11,6 +12,9 @@ import { flag, resourceNames } from '../pacemaker/parameter-kinds.js';
 import { quorumHazard, quorumVotes } from '../pacemaker/quorum-votes.js';
 import { readResourceSettings } from '../pacemaker/resource-settings.js';
 import { vmResources } from '../pacemaker/resources.js';
+import { readRunningSbd } from '../pacemaker/sbd/node.js';
+import { sbdHazards } from '../pacemaker/sbd/repair.js';
+import { sbdTimersOf } from '../pacemaker/sbd/rules.js';
 import { cib as wholeCib, cibConfiguration, corosyncMap } from '../pacemaker/tools.js';
 import { ASK_MS, schedulerOf } from '../pacemaker/what-if/ask.js';
 import { attributeHazards, dependsOnAttributes } from '../pacemaker/what-if/attribute-hazards.js';
@@ -30,7 +34,9 @@ export async function readHazards({ cluster, vms }: Overview): Promise<Hazards> 
     quorumVotes(),
     corosyncMap().catch(() => ''),
   ]);
-  const quorum = votes && quorumHazard(votes, parseCmap(map).has('quorum.device.model'));
+  const cmap = parseCmap(map);
+  const quorum = votes && quorumHazard(votes, cmap.has('quorum.device.model'));
+  const sbd = root ? await readSbdHazards(root, cmap) : [];
   const placement =
     root &&
     (await readAttributeHazards(
@@ -52,12 +58,23 @@ export async function readHazards({ cluster, vms }: Overview): Promise<Hazards> 
           ...host_hazards,
           ...(root ? disabledPredecessors(root, cluster, resource) : []),
           ...(quorum ? [quorum] : []),
+          ...sbd,
           ...(root && vm ? [...fencing, ...hazardsOf(root, vm)] : []),
           ...(placement?.get(resource) ?? []),
         ],
       ];
     }),
   );
+}
+
+/** The timers with which diskless SBD can reset the wrong node, or the right one too late. */
+export async function readSbdHazards(configuration: Element, cmap: Cmap): Promise<Hazard[]> {
+  const { has_watchdog, timeouts } = readFencingSettings(configuration);
+  const sbd = has_watchdog && cmap.size > 0 ? await readRunningSbd() : undefined;
+  // Only root sees the watchdog, and the timeout in effect.
+  if (!sbd?.watchdog || sbd.has_disks) return [];
+  const hazards = sbdHazards(sbdTimersOf(cmap, timeouts, sbd), timeouts.prefix);
+  return hazards.map(({ reason, next_step }) => ({ reason, next_step }));
 }
 
 /** Runs the scheduler if a setting depends on node attributes. A failure is a hazard, because it may hide one. */

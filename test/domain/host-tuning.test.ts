@@ -33,6 +33,14 @@ test('pins, schedulers, shares and locked memory are read, and cpuset is the def
   expect(noticesOf(xml)).toEqual(noticesOf(tuned('<cputune/>')));
 });
 
+test.for(['vcpusched', 'emulatorsched'])('<%s> stays below the priority of sbd and Corosync', (name) => {
+  const vcpus = name === 'vcpusched' ? "vcpus='0'" : '';
+  const xml = tuned(`<cputune><${name} ${vcpus} scheduler='fifo' priority='99'/></cputune>`);
+  const { vcpus: [vcpu] = [], emulator } = readDomain(xml, FILE).host_tuning ?? {};
+  expect(vcpu?.scheduler ?? emulator?.scheduler).toEqual({ policy: 'fifo', priority: 98 });
+  expect(noticesOf(xml)).toContain('top-priority');
+});
+
 test.for([
   ['', 'strict'],
   ["mode='restrictive' placement='static'", 'strict'],

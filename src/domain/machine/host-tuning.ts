@@ -18,8 +18,11 @@ function readScheduler(element: ElementReader | undefined): ThreadTuning['schedu
   const policy = SCHEDULERS.find((one) => one === element?.attribute('scheduler'));
   const given = Number(element?.attribute('priority'));
   if (policy === 'batch' || policy === 'idle') return { policy, priority: 0 };
-  if (policy && Number.isInteger(given) && given >= 1 && given <= PRIORITY_MAX)
-    return { policy, priority: given };
+  if (policy && Number.isInteger(given) && given >= 1 && given <= PRIORITY_MAX) {
+    // sbd and Corosync run at the highest priority. A busy thread beside them would get its node reset or fenced.
+    if (given === PRIORITY_MAX) element?.adapt('top-priority', ['priority']);
+    return { policy, priority: Math.min(given, PRIORITY_MAX - 1) };
+  }
   element?.adapt('invalid-tuning', ['scheduler', 'priority']);
   return undefined;
 }

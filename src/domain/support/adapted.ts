@@ -15,6 +15,10 @@ export const ADAPTED = {
     effect:
       "ignored: the value is invalid; write lists like '1-4,^3', use a mode that libvirt knows, and give fifo and rr a priority from 1 to 99",
   },
+  'top-priority': {
+    xml: 'The priority 99 in `<vcpusched>` or `<emulatorsched>`',
+    effect: 'lowered to 98, so that the guest cannot starve sbd or Corosync',
+  },
   'rate-limit': {
     paths: 'devices/disk/{iotune,throttlefilters}',
     effect: 'ignored: Kemari applies only the <iotune> of a hard disk',

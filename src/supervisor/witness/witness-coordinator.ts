@@ -14,6 +14,7 @@ import type { ResourceState } from '../instance/resource-state.js';
 import { Armer } from './armer.js';
 import { confirmLinkLoss } from './confirm-link-loss.js';
 import { whyNotDisarm } from './decide-disarm.js';
+import { hasDeviceVote } from './self-fencing.js';
 import { TicketKeeper } from './ticket-keeper.js';
 import { TieBreak } from './tie-break.js';
 import type { SupervisorParts } from '../cluster/parts.js';
@@ -69,10 +70,16 @@ export class WitnessCoordinator {
     return own?.side === 'primary' && this.#isPeerSuspect && isCurrent && refusal === undefined;
   }
 
-  /** Whether the quorum will follow a grant to this primary, so that the lost peer cannot have it fenced. */
+  /** Whether the quorum will follow a grant to this primary, so that neither the lost peer nor its own watchdog ends it. */
   async keepsQuorum(): Promise<boolean> {
-    const results = await Promise.all([this.armer.reachesMajority(), this.#winsTie()]);
+    const results = await Promise.all([this.armer.reachesMajority(), this.#winsTie(), this.#hasNeededVote()]);
     return !results.includes(false);
+  }
+
+  async #hasNeededVote(): Promise<boolean> {
+    const { needs_device_vote, voters = [] } = this.armer.settings ?? {};
+    const me = voters.find(({ name }) => name === this.#parts.launch.node);
+    return !needs_device_vote || (await hasDeviceVote(me?.id));
   }
 
   async #winsTie(): Promise<boolean> {

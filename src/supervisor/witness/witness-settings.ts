@@ -9,6 +9,7 @@ import type { WitnessClient } from '../../witness/client.js';
 import { findWitnessHosts, votersOf, type Voter, type WitnessHost } from '../../witness/hosts.js';
 import { readWitnessKey, witnessKeyPath, type WitnessKey } from '../../witness/key.js';
 import { canTie, topologyObstacle } from '../../witness/topology.js';
+import { readDisklessSbd, timerProblem } from './self-fencing.js';
 
 export interface UsableSettings {
   readonly key: WitnessKey;
@@ -18,6 +19,8 @@ export interface UsableSettings {
   readonly voters: readonly Voter[];
   /** See `tie-break.ts`. */
   readonly needs_tie_break: boolean;
+  /** See `self-fencing.ts`. */
+  readonly needs_device_vote: boolean;
 }
 
 /** `problem` says why no witness can be used, and what to do. */
@@ -30,13 +33,26 @@ export async function readWitnessSettings(
 ): Promise<WitnessSettings> {
   const key = await readWitnessKey(witnessKeyPath(values.key)).catch(messageOf);
   if (typeof key === 'string') return { problem: key };
-  const [cmap, nodes] = await Promise.all([corosyncMap().then(parseCmap), readNodes()]);
+  const [cmap, nodes, sbd] = await Promise.all([
+    corosyncMap().then(parseCmap),
+    readNodes(),
+    readDisklessSbd(),
+  ]);
   const voters = votersOf(cmap, nodeNamesById(nodes));
   const count = voters.filter(({ is_node }) => is_node).length;
   const obstacle = topologyObstacle(cmap, count);
   if (obstacle) return { problem: `${obstacle.reason}: ${obstacle.next_step}` };
+  const problem = sbd && timerProblem(cmap, sbd);
+  if (problem !== undefined) return { problem };
   const needs_tie_break = canTie(cmap, count);
-  return { key, voters, needs_tie_break, ...(await findWitnessHosts(values.witness, voters)) };
+  const needs_device_vote = sbd !== undefined && voters.some(({ is_node }) => !is_node);
+  return {
+    key,
+    voters,
+    needs_tie_break,
+    needs_device_vote,
+    ...(await findWitnessHosts(values.witness, voters)),
+  };
 }
 
 /** Whether `me` and these hosts have most of the votes. A partition without them cannot fence `me`. Pure. */

@@ -17,6 +17,7 @@ const settings = {
   unusable: [],
   voters: [],
   needs_tie_break: false,
+  needs_device_vote: false,
 };
 const engine = (silence_ms: number) =>
   ({ state: 'in-sync', peer: { connected: true, node: 'n1', silence_ms } }) as PairEngine;

@@ -10,7 +10,12 @@ const ALL = [...NODES, 'device'];
 const clientOf = (silent: readonly string[]) =>
   ({ ping: ({ name }: WitnessHost) => Promise.resolve(!silent.includes(name)) }) as unknown as WitnessClient;
 const settingsOf = (voters: readonly string[], listed = voters) => ({
-  ...{ key: witnessKeyOf(Buffer.from('aa', 'hex')), unusable: [], needs_tie_break: false },
+  ...{
+    key: witnessKeyOf(Buffer.from('aa', 'hex')),
+    unusable: [],
+    needs_tie_break: false,
+    needs_device_vote: false,
+  },
   hosts: listed.map((name) => ({ name, votes: 1, address: name, port: 7899 })),
   voters: voters.map((name, at) => ({
     name,

@@ -1,5 +1,6 @@
 // Runs two real supervisors and the witness's ledger on the fake clock. A seed decides every delay, loss and fault.
 import { afterEach, describe, expect, onTestFailed, test, vi } from 'vitest';
+import * as votes from '../../../../src/pacemaker/quorum-votes.js';
 import { DISKS, type Disk } from './host.js';
 import { Pair, TWO_COPIES, TWO_WRITERS } from './pair.js';
 import { stopClock, type NodeName } from './process.js';
@@ -19,8 +20,8 @@ vi.mock('../../../../src/pacemaker/tools.js', { spy: true });
 
 const SEEDS = Number(process.env['KEMARI_WITNESS_SEEDS'] ?? 30);
 
-function start(seed: number, disk: Disk = 'replicated'): Pair {
-  const pair = new Pair(seed, disk);
+function start(seed: number, disk: Disk = 'replicated', has_sbd = false): Pair {
+  const pair = new Pair(seed, disk, has_sbd);
   onTestFailed(() => {
     console.error(pair.history.join('\n'));
   });
@@ -66,6 +67,21 @@ test.for([
     expect(pair.cluster.phase === 'fenced' ? 'after' : 'before').toBe(when);
     await pair.settle();
     expect([pair.cluster.phase, pair[node].engine]).toMatchObject(['fenced', { writes_disks: true }]);
+  },
+);
+
+test.for([true, false])(
+  "with SBD, a primary takes the grant only with the device's vote: %s",
+  async (has_device_vote) => {
+    const pair = start(1, 'replicated', true);
+    vi.spyOn(votes, 'quorumVotes').mockResolvedValue({
+      ...{ total: 2, needed: 2, has_tie_breaker: false },
+      members: [{ id: 1, name: 'n1', votes: 1, has_device_vote }],
+    });
+    await pair.armed();
+    pair.disconnect('n2');
+    await pair.wait(3000);
+    expect(pair.n1.engine.hasContinued).toBe(has_device_vote);
   },
 );
 

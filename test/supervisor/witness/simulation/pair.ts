@@ -25,11 +25,11 @@ export class Pair {
   #silence_ms = 0;
   #violation: string | undefined;
 
-  constructor(seed: number, disk: Disk) {
+  constructor(seed: number, disk: Disk, has_sbd = false) {
     startClock();
     this.random = random(seed);
     this.cluster = new Cluster(this.random);
-    this.witness = new Witness(this.random);
+    this.witness = new Witness(this.random, has_sbd);
     this.n1 = new Host('n1', disk, this.note.bind(this));
     this.n2 = new Host('n2', disk, this.note.bind(this));
     mockHosts(this, disk);

@@ -18,9 +18,9 @@ export class Witness {
   readonly #ids = new Map<string, string | undefined>();
   #lost_ms = 0;
 
-  constructor(random: (below: number) => number) {
+  constructor(random: (below: number) => number, needs_device_vote: boolean) {
     vi.spyOn(settings, 'readWitnessSettings').mockResolvedValue({
-      ...{ key, unusable: [], needs_tie_break: false },
+      ...{ key, unusable: [], needs_tie_break: false, needs_device_vote },
       hosts: [{ name: 'w', address: '192.0.2.1', port: 1, votes: 1 }],
       voters: ['w', 'n1', 'n2'].map((name, id) => ({ name, id, is_node: id > 0, hosts: [], votes: 1 })),
     });
