@@ -10,16 +10,23 @@ import { diskWaitOf, type DiskWait } from '../config/disk-wait.js';
 import { readVm } from '../config/read-config.js';
 import { readSettings, type VmSettings } from '../doctor/settings.js';
 import { isActionLimitPending } from '../pacemaker/action-limit.js';
-import { isYes, nodeNamesById } from '../pacemaker/cib.js';
+import { nodeNamesById } from '../pacemaker/cib.js';
 import { parseCmap } from '../pacemaker/corosync-links.js';
 import { fencingWaitsOf } from '../pacemaker/early-promotion.js';
 import { promoteHazardsOf } from '../pacemaker/failed-promote.js';
 import { readParameters } from '../pacemaker/parameters.js';
 import { quorumVotes } from '../pacemaker/quorum-votes.js';
 import { pairsOf } from '../pacemaker/resources.js';
+import { readRunningSbd } from '../pacemaker/sbd/node.js';
 import { corosyncMap, fencingHistory, queryAttributes } from '../pacemaker/tools.js';
 import { parseWitnessReport } from '../state/witness-attribute.js';
-import type { GapEvidence, TuneEvidence, VmEvidence, WitnessSearch } from '../tune/evidence.js';
+import {
+  disklessTimersOf,
+  type GapEvidence,
+  type TuneEvidence,
+  type VmEvidence,
+  type WitnessSearch,
+} from '../tune/evidence.js';
 import { fenceTimeOf } from '../tune/fence-time.js';
 import { hasWitness } from '../tune/missing-tuning.js';
 import { WitnessClient } from '../witness/client.js';
@@ -31,14 +38,16 @@ const PACEMAKER_LOG = '/var/log/pacemaker/pacemaker.log';
 /** @throws AgentError if Corosync does not answer */
 export async function collectGapEvidence(cib: Element): Promise<GapEvidence> {
   const settings = readSettings(cib);
-  const [cmap, history, log, vms] = await Promise.all([
+  const [cmap, history, log, vms, sbd] = await Promise.all([
     corosyncMap().then(parseCmap),
     fencingHistory().catch(() => undefined),
     readPacemakerLog(),
     Promise.all(settings.vms.map((vm) => inspectVm(cib, vm))),
+    process.geteuid?.() === 0 ? readRunningSbd() : undefined,
   ]);
   const properties = new Map(descendants(cib, 'crm_config').flatMap((section) => [...pairsOf(section)]));
-  return { settings, properties, cmap, vms, fence_time: fenceTimeOf(history, log, settings) };
+  const wait_ms = disklessTimersOf({ sbd, cmap, settings })?.wait_ms;
+  return { settings, properties, cmap, vms, sbd, fence_time: fenceTimeOf(history, log, settings, wait_ms) };
 }
 
 /** @throws AgentError if Corosync does not answer */
@@ -57,7 +66,8 @@ export async function collectTuneEvidence(cib: Element): Promise<TuneEvidence> {
     is_limit_pending: isActionLimitPending(await readPacemakerLog()),
     searches: new Map(await Promise.all(searches)),
     uses_sbd:
-      isYes(evidence.properties.get('have-watchdog')) ||
+      evidence.sbd !== undefined ||
+      evidence.settings.has_watchdog ||
       agents.some((agent) => agent === 'fence_sbd' || agent === 'external/sbd'),
     uses_dlm: agents.includes('controld') || (await runsDlm()),
   };

@@ -4,7 +4,7 @@ import { writeAll } from '../common/write-all.js';
 import { cib } from '../pacemaker/tools.js';
 import { commandText, describePlan } from '../tune/describe.js';
 import { planTuning, type Plan } from '../tune/plan.js';
-import { TOKEN_RANGE_MS } from '../tune/timers.js';
+import { TOKEN_RANGE_MS } from '../tune/token.js';
 import { applyChanges, type Outcome } from './tune-apply.js';
 import { collectTuneEvidence } from './tune-evidence.js';
 

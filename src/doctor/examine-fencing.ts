@@ -1,8 +1,14 @@
+import { WATCHDOG_DEVICE, type FencingDevice } from '../pacemaker/fencing-settings.js';
+import type { ClusterSettings } from './settings.js';
 import { and, fencersElsewhere, fencersOf, type DoctorEvidence, type Finding } from './finding.js';
 
 /** Management controllers that share the power supply of their host. */
 const OWN_POWER =
   /^(?:fence_(?:ipmilan|ipmilanplus|idrac|drac\w*|ilo\w*|imm|redfish|rsa|rsb|cisco_ucs_imc)|external\/ipmi)$/;
+
+export function sharesPower({ agent }: FencingDevice): boolean {
+  return OWN_POWER.test(agent);
+}
 
 /** Checks that each node can be fenced, which every failover requires. */
 export function examineFencing(evidence: DoctorEvidence): readonly Finding[] {
@@ -19,8 +25,11 @@ export function examineFencing(evidence: DoctorEvidence): readonly Finding[] {
     ];
   if (fencing)
     return evidence.settings.nodes.flatMap((node) => {
-      const devices = fencersOf(evidence, node);
-      if (devices.length === 0 && fencersElsewhere(evidence).length > 0) return [];
+      // The fencer lists the watchdog only for its own node, even if no level names it.
+      const isOther = (id: string): boolean => id !== WATCHDOG_DEVICE;
+      const others = fencersOf(evidence, node).filter(isOther);
+      const devices = evidence.settings.watchdog_targets.has(node) ? [...others, WATCHDOG_DEVICE] : others;
+      if (devices.length === 0 && fencersElsewhere(evidence).some(isOther)) return [];
       return [{ about: `fencing of ${node}`, ...examineNode(node, devices, evidence) }];
     });
   return [
@@ -54,9 +63,12 @@ function examineNode(
       remedy: `repair the device; the test reboots the node, so wait until its guests are protected: pcs stonith fence ${node}`,
     };
   const known = devices.flatMap((id) => settings.devices.get(id) ?? []);
-  // A device that is not a resource, such as the SBD watchdog, does not need to be started.
+  // The watchdog, and a device that is not a resource, do not need to be started.
   const runs = devices.filter(
-    (id) => !settings.devices.has(id) || status.instances.some((one) => one.resource === id && !one.failed),
+    (id) =>
+      id === WATCHDOG_DEVICE ||
+      !settings.devices.has(id) ||
+      status.instances.some((one) => one.resource === id && !one.failed),
   );
   if (runs.length === 0)
     return {
@@ -64,11 +76,21 @@ function examineNode(
       says: `every fencing device for ${node} has failed or is stopped: ${and(devices)}`,
       remedy: `find the cause with pcs stonith status, then run: pcs stonith cleanup ${devices[0] ?? ''}`,
     };
-  if (known.length === devices.length && known.every(({ agent }) => OWN_POWER.test(agent)))
+  if (known.length === devices.length && known.every(sharesPower))
     return {
       verdict: 'weak',
       says: `only its own management controller (${and(new Set(known.map(({ agent }) => agent)))}) can fence ${node}. If ${node} loses power, fencing fails and its guests stay down until an administrator confirms that it is off`,
-      remedy: `add a device with independent power, such as a switched PDU or SBD: pcs stonith level add 1 ${node} ${devices[0] ?? ''}; pcs stonith level add 2 ${node} DEVICE`,
+      remedy: secondLevelRemedy(node, devices[0] ?? '', settings),
     };
   return { verdict: 'good', says: `${and(devices)} can fence ${node}` };
+}
+
+function secondLevelRemedy(node: string, first: string, { diskless, devices }: ClusterSettings): string {
+  if (!diskless)
+    return `set up SBD as in docs/sbd.md, or add a device with independent power, such as a switched PDU: pcs stonith level add 1 ${node} ${first}; pcs stonith level add 2 ${node} DEVICE`;
+  const watchdog = devices.get(WATCHDOG_DEVICE);
+  if (watchdog?.hosts?.has(node) === false)
+    return `let the watchdog fence all nodes: pcs stonith update ${WATCHDOG_DEVICE} pcmk_host_list=`;
+  const create = watchdog ? '' : `pcs stonith create ${WATCHDOG_DEVICE} fence_watchdog; `;
+  return `make the watchdog the last level: ${create}pcs stonith level add 2 ${node} ${WATCHDOG_DEVICE}`;
 }

@@ -1,12 +1,6 @@
 // Whether a guest outlives a short loss of quorum. Pure.
-import type { Hazard } from '../pacemaker/hazards.js';
 import type { DoctorEvidence, Finding } from './finding.js';
 import type { ClusterSettings } from './settings.js';
-
-export const SBD_RESET: Hazard = {
-  reason: 'SBD has no disk, so it resets a node that loses quorum, and that ends its guests',
-  next_step: 'give SBD a shared disk, or use another fencing device',
-};
 
 /** With two votes, each node keeps quorum without the other. */
 export function canLoseQuorum({ nodes }: ClusterSettings, hasDevice: boolean): boolean {
@@ -18,10 +12,12 @@ export function examineQuorumLoss({ settings, corosync }: DoctorEvidence): reado
   // The finding about quorum reports the policy `ignore`.
   if (!corosync || !canLoseQuorum(settings, corosync.qdevice) || policy === 'ignore') return [];
   const about = 'quorum loss';
-  if (diskless)
-    return [{ about, verdict: 'good', note: true, says: SBD_RESET.reason, remedy: SBD_RESET.next_step }];
-  if (policy === 'freeze')
-    return [{ about, verdict: 'good', says: 'a node that loses quorum keeps its guests' }];
+  if (policy === 'freeze') {
+    const says = diskless
+      ? 'a node keeps its guests through a short loss of quorum; SBD resets a node that stays without quorum'
+      : 'a node that loses quorum keeps its guests';
+    return [{ about, verdict: 'good', says }];
+  }
   const says = `no-quorum-policy is ${policy}: even a short loss of quorum can end the guests`;
   const remedy = 'pcs property set no-quorum-policy=freeze';
   return [

@@ -1,10 +1,18 @@
+import type { Hazard } from '../pacemaker/hazards.js';
 import { quorumHazard, type QuorumVotes } from '../pacemaker/quorum-votes.js';
 import type { CorosyncSettings } from './corosync.js';
 import { and, seconds, type DoctorEvidence, type Finding } from './finding.js';
 import type { ClusterSettings } from './settings.js';
 
 const CONF = 'in the quorum section of /etc/corosync/corosync.conf, on every node';
-const ADD_QDEVICE = 'pcs quorum device add model net host=THIRD-HOST algorithm=ffsplit';
+
+export const SBD_NEEDS_VOTE: Hazard = {
+  reason:
+    'SBD has no disk and the cluster has only two votes: when one node fails, SBD resets the surviving node too, and the guest is lost',
+  // pcs has turned auto_tie_breaker on, and removes it only in a stopped cluster. With the default sync_timeout, sbd would not start.
+  next_step:
+    'shut the guests down and stop the cluster, then run: pcs quorum device add timeout=3000 sync_timeout=4000 model net host=THIRD-HOST algorithm=ffsplit; then start the cluster, and run kemari doctor again',
+};
 
 /** Checks the quorum settings and the redundancy of the Corosync links. */
 export function examineQuorum({ settings, corosync, votes, sync }: DoctorEvidence): readonly Finding[] {
@@ -37,7 +45,7 @@ function examineVotes(
       says: 'no-quorum-policy is ignore: an isolated node fences the other nodes and takes over their resources',
       remedy: 'pcs property set no-quorum-policy=freeze',
     });
-  if (isPair && !corosync.two_node)
+  if (isPair && !diskless && !corosync.two_node)
     wrong.push({
       says: 'two_node is not set: if one node fails, the other loses quorum and cannot promote its replica',
       remedy: `set two_node: 1 ${CONF}, then run: pcs cluster reload corosync`,
@@ -47,11 +55,7 @@ function examineVotes(
       says: 'wait_for_all is off: during a network partition, the nodes can fence each other in a loop',
       remedy: `set wait_for_all: 1 ${CONF}; it takes effect when Corosync next starts`,
     });
-  if (isPair && diskless)
-    wrong.push({
-      says: 'SBD has no disk and the cluster has only two votes: when one node fails, SBD resets the surviving node too, and the guest is lost',
-      remedy: `add a quorum device (${ADD_QDEVICE}), a shared disk for SBD, or another fencing device`,
-    });
+  if (isPair && diskless) wrong.push({ says: SBD_NEEDS_VOTE.reason, remedy: SBD_NEEDS_VOTE.next_step });
   const hazard = current && quorumHazard(current, corosync.qdevice);
   if (hazard && wrong.length === 0) wrong.push({ says: hazard.reason, remedy: hazard.next_step });
   if (wrong.length > 0) return wrong.map((one) => ({ about: 'quorum', verdict: 'bad', ...one }));

@@ -6,6 +6,8 @@ const BREAK_TIE =
 /** In a two-node partition, each node tries to fence the other. The guest survives unless both succeed. */
 export function examineRace(evidence: DoctorEvidence): readonly Finding[] {
   const { settings, corosync } = evidence;
+  // With diskless SBD, the finding about quorum asks for a third vote.
+  if (settings.diskless) return [];
   if (settings.nodes.length !== 2 || !settings.fencing || !corosync || corosync.qdevice) return [];
   return [{ about: 'fencing race', ...assessRace(evidence) }];
 }

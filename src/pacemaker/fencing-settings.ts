@@ -1,15 +1,18 @@
 // Reads the fencing configuration from the CIB of Pacemaker 2.1 and 3.0. Pure.
 import { descendants, type Element } from '../common/xml.js';
-import { isYes } from './cib.js';
+import { isYes, namesOfNodes } from './cib.js';
 import {
   enableFencingCommand,
   fencingPrefix,
   fencingPropertyValues,
   isUnfenced,
 } from './fencing-properties.js';
-import { nonPowerFenceAgent } from './power-fencing.js';
+import { levelsOf, nonPowerFenceAgent } from './power-fencing.js';
 import { time } from './quantities.js';
 import { pairsOf, primitives, type Primitive } from './resources.js';
+
+/** The only id that Pacemaker accepts for fence_watchdog. It also lists its implicit device under this id. */
+export const WATCHDOG_DEVICE = 'watchdog';
 
 export interface FencingDevice {
   readonly id: string;
@@ -44,6 +47,8 @@ export interface FencingSettings {
   readonly timeouts: FencingTimeouts;
   /** The cluster relies on watchdog-only SBD. */
   readonly diskless: boolean;
+  /** The nodes for which Pacemaker waits for the watchdog if no other device fences them. */
+  readonly watchdog_targets: ReadonlySet<string>;
   readonly devices: ReadonlyMap<string, FencingDevice>;
 }
 
@@ -65,19 +70,31 @@ export function readFencingSettings(cib: Element): FencingSettings {
   const [limit] = properties ? fencingPropertyValues(properties, 'timeout') : [];
   const wait_ms = watchdog.trim().startsWith('-') ? 'auto' : timeOf(watchdog);
   const has_watchdog = isYes(values.get('have-watchdog'));
+  const diskless = has_watchdog && wait_ms !== 0;
+  const devices = new Map(
+    primitives(cib)
+      .filter(({ base }) => base.attributes.get('class') === 'stonith')
+      .map((primitive) => [primitive.id, readDevice(primitive)]),
+  );
   return {
     fencing: properties === undefined || !isUnfenced(properties),
     enable_command: enableFencingCommand(cib),
     non_power_agent: nonPowerFenceAgent(cib),
     has_watchdog,
     timeouts: { prefix: fencingPrefix(cib), wait_ms, limit_ms: timeOf(limit) || DEFAULT_LIMIT_MS },
-    diskless: has_watchdog && wait_ms !== 0,
-    devices: new Map(
-      primitives(cib)
-        .filter(({ base }) => base.attributes.get('class') === 'stonith')
-        .map((primitive) => [primitive.id, readDevice(primitive)]),
+    diskless,
+    watchdog_targets: new Set(
+      diskless ? namesOfNodes(cib).filter((node) => reachesWatchdog(cib, devices, node)) : [],
     ),
+    devices,
   };
+}
+
+/** With levels, the fencer turns to the watchdog only if a level names it (request_peer_fencing). */
+function reachesWatchdog(cib: Element, devices: ReadonlyMap<string, FencingDevice>, node: string): boolean {
+  const levels = levelsOf(cib, node);
+  const isListed = devices.get(WATCHDOG_DEVICE)?.hosts?.has(node) ?? true;
+  return isListed && (levels.length === 0 || levels.some((ids) => ids.includes(WATCHDOG_DEVICE)));
 }
 
 function wordsOf(text = ''): string[] {

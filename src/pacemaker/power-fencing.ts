@@ -27,7 +27,7 @@ export function nonPowerFenceAgent(cib: Element): string | undefined {
  * The devices of each level that targets the node by name. Patterns and attributes are not evaluated. Without a level,
  * any single device may fence the node.
  */
-function levelsOf(cib: Element, node: string): readonly (readonly string[])[] {
+export function levelsOf(cib: Element, node: string): readonly (readonly string[])[] {
   return descendants(cib, 'fencing-level')
     .filter(({ attributes }) => attributes.get('target') === node)
     .map(({ attributes }) => (attributes.get('devices') ?? '').split(',').map((id) => id.trim()));

@@ -1,3 +1,6 @@
+import type { Timers } from '../pacemaker/corosync-timers.js';
+import type { SbdTimers } from '../pacemaker/sbd/rules.js';
+
 /** A program and its arguments. */
 export type CommandLine = readonly [program: string, ...args: string[]];
 
@@ -37,4 +40,11 @@ export interface Advice {
 export interface Proposal {
   readonly changes: readonly Change[];
   readonly advice: readonly Advice[];
+}
+
+export interface TimerPlan extends Proposal {
+  /** After the changes. */
+  readonly timers: Timers;
+  /** The same with diskless SBD, and its other timers. */
+  readonly sbd?: SbdTimers;
 }

@@ -3,6 +3,7 @@ import type { VmSettings } from '../doctor/settings.js';
 import { LOAD_CHECK_S, LOWEST_THRESHOLD } from '../pacemaker/action-limit.js';
 import { pairsOf } from '../pacemaker/resources.js';
 import type { Change, CommandLine } from './change.js';
+import type { GapEvidence } from './evidence.js';
 
 /** @param value undefined removes the setting */
 function setOnPrimitive(
@@ -141,19 +142,56 @@ const PROPERTIES = {
 export type Property = keyof typeof PROPERTIES;
 
 /** @param value undefined removes the property */
-function setProperty(name: Property | 'node-action-limit', value: string | undefined): CommandLine {
+function setProperty(name: string, value: string | undefined): CommandLine {
   const edit = value === undefined ? ['--delete'] : ['--update', value];
   return ['crm_attribute', '--type', 'crm_config', '--name', name, ...edit];
 }
 
-export function propertyChange(name: Property, value: string, previous: string | undefined): Change {
+type Effects = Pick<Change, 'benefit' | 'risk' | 'other_resources'>;
+
+function settingChange(name: string, value: string, previous: string | undefined, effects: Effects): Change {
   return {
     id: 'property',
     summary: `Set the cluster property ${name}=${value}`,
-    ...PROPERTIES[name],
+    ...effects,
     commands: [setProperty(name, value)],
     undo: [setProperty(name, previous)],
   };
+}
+
+export function propertyChange(name: Property, value: string, previous: string | undefined): Change {
+  return settingChange(name, value, previous, PROPERTIES[name]);
+}
+
+/** With diskless SBD, the policy decides only what happens until the node resets. */
+export function freezeUnderSbdChange(previous: string | undefined): Change {
+  return settingChange('no-quorum-policy', 'freeze', previous, {
+    benefit: 'A node keeps its guests if its quorum returns within SBD_WATCHDOG_TIMEOUT.',
+    risk: 'SBD still resets a node that stays without quorum, and that ends its guests. An unprotected guest keeps answering until then.',
+    other_resources: 'They also keep running on a node without quorum, until that node resets.',
+  });
+}
+
+const FENCING_TIMEOUTS = {
+  'watchdog-timeout': {
+    benefit: 'A lost node has surely reset when its fencing ends.',
+    risk: 'A fencing with the watchdog takes that long. A guest without a witness waits for it.',
+    other_resources: 'They wait that long after a node failure.',
+  },
+  timeout: {
+    benefit: 'A fencing does not time out while it waits for the watchdog.',
+    risk: 'A fence device that hangs delays the fencing for that long.',
+    other_resources: 'They also wait for such a device.',
+  },
+} as const;
+
+export function fencingTimeoutChange(
+  { settings, properties }: GapEvidence,
+  suffix: keyof typeof FENCING_TIMEOUTS,
+  ms: number,
+): Change {
+  const name = `${settings.timeouts.prefix}-${suffix}`;
+  return settingChange(name, `${ms / 1000}`, properties.get(name), FENCING_TIMEOUTS[suffix]);
 }
 
 /**

@@ -3,6 +3,8 @@ import type { ClusterSettings } from '../doctor/settings.js';
 import type { FencingWait } from '../pacemaker/early-promotion.js';
 import type { PromoteHazard } from '../pacemaker/failed-promote.js';
 import type { QuorumVotes } from '../pacemaker/quorum-votes.js';
+import type { RunningSbd } from '../pacemaker/sbd/node.js';
+import { sbdTimersOf, type SbdTimers } from '../pacemaker/sbd/rules.js';
 
 export interface FenceTime {
   /** From the loss of a node to the end of its fencing. */
@@ -30,6 +32,8 @@ export interface GapEvidence {
   readonly properties: ReadonlyMap<string, string>;
   /** Corosync's runtime configuration. */
   readonly cmap: ReadonlyMap<string, string>;
+  /** Undefined if sbd does not run on this node, or if this user may not read its state. */
+  readonly sbd: RunningSbd | undefined;
   readonly fence_time: FenceTime;
   readonly vms: readonly VmEvidence[];
 }
@@ -54,4 +58,13 @@ export interface TuneEvidence extends GapEvidence {
   readonly cores: number;
   /** See `pacemaker/action-limit.ts`. */
   readonly is_limit_pending: boolean;
+}
+
+/** @returns undefined unless this node runs SBD without a disk */
+export function disklessTimersOf({
+  sbd,
+  cmap,
+  settings,
+}: Pick<GapEvidence, 'sbd' | 'cmap' | 'settings'>): SbdTimers | undefined {
+  return sbd && !sbd.has_disks ? sbdTimersOf(cmap, settings.timeouts, sbd) : undefined;
 }

@@ -1,7 +1,9 @@
 // Measures how long fencing takes. The fencing history has only the end of each fencing, so the start comes from
 // Pacemaker's log. Pure.
 import { descendants, type Element } from '../common/xml.js';
+import { sharesPower } from '../doctor/examine-fencing.js';
 import type { ClusterSettings } from '../doctor/settings.js';
+import { WATCHDOG_DEVICE, type FencingDevice } from '../pacemaker/fencing-settings.js';
 import type { FenceTime } from './evidence.js';
 
 /** A typical time for a baseboard management controller. */
@@ -17,8 +19,14 @@ const LOSS = /^(\w{3} +\d+) (\d\d:\d\d:\d\d(?:\.\d+)?) .* Node (\S+) state is no
 /**
  * @param history the output of `stonith_admin --history`
  * @param log the end of this node's pacemaker.log
+ * @param wait_ms stonith-watchdog-timeout
  */
-export function fenceTimeOf(history: Element | undefined, log: string, settings: ClusterSettings): FenceTime {
+export function fenceTimeOf(
+  history: Element | undefined,
+  log: string,
+  settings: ClusterSettings,
+  wait_ms = 0,
+): FenceTime {
   const losses = [...log.matchAll(LOSS)];
   const durations = (history ? descendants(history, 'fence_event') : [])
     .map(({ attributes }) => Object.fromEntries(attributes))
@@ -44,7 +52,25 @@ export function fenceTimeOf(history: Element | undefined, log: string, settings:
     .slice(-SAMPLES)
     .sort((a, b) => a - b);
   const median_ms = durations[Math.floor(durations.length / 2)];
-  return { ms: median_ms ?? ASSUMED_MS + configuredDelayMs(settings), samples: durations.length };
+  return { ms: median_ms ?? assumedMs(settings, wait_ms), samples: durations.length };
+}
+
+function devicesOf({ devices }: ClusterSettings, node: string): FencingDevice[] {
+  return [...devices.values()].filter(
+    ({ id, disabled, hosts }) => id !== WATCHDOG_DEVICE && !disabled && (hosts?.has(node) ?? true),
+  );
+}
+
+/** Whether only the watchdog can fence a node that has lost its power. */
+export function waitsForWatchdog(settings: ClusterSettings): boolean {
+  return [...settings.watchdog_targets].some((node) => devicesOf(settings, node).every(sharesPower));
+}
+
+function assumedMs(settings: ClusterSettings, wait_ms: number): number {
+  const device_ms = ASSUMED_MS + configuredDelayMs(settings);
+  if (wait_ms === 0 || !waitsForWatchdog(settings)) return device_ms;
+  // Pacemaker tries a management controller first.
+  return wait_ms + (settings.nodes.some((node) => devicesOf(settings, node).length > 0) ? device_ms : 0);
 }
 
 function configuredDelayMs({ devices, nodes, priority_delay_ms }: ClusterSettings): number {

@@ -1,15 +1,17 @@
 // Decides what `kemari tune` changes, and predicts the gaps before and after. Pure.
-import { canLoseQuorum, SBD_RESET } from '../doctor/examine-quorum-loss.js';
+import { canLoseQuorum } from '../doctor/examine-quorum-loss.js';
 import type { VmSettings } from '../doctor/settings.js';
 import { actionLimitInEffect, advisedActionLimit, LOWEST_THRESHOLD } from '../pacemaker/action-limit.js';
 import { timersOf } from '../pacemaker/corosync-timers.js';
 import { timeOf } from '../pacemaker/fencing-settings.js';
 import { advisedTransitionDelay, EARLY_PROPERTIES } from '../pacemaker/early-promotion.js';
 import { operationHazards } from '../pacemaker/hazards.js';
+import { brokenRules, preventsArming, type SbdTimers } from '../pacemaker/sbd/rules.js';
 import { topologyObstacle } from '../witness/topology.js';
 import type { Advice, Change, Proposal } from './change.js';
 import {
   actionLimitChange,
+  freezeUnderSbdChange,
   JOURNAL_RISK,
   journalChange,
   propertyChange,
@@ -20,8 +22,15 @@ import {
   witnessRemoval,
   type Property,
 } from './cib-changes.js';
-import type { FenceTime, GapEvidence, TuneEvidence, VmEvidence } from './evidence.js';
+import {
+  disklessTimersOf,
+  type FenceTime,
+  type GapEvidence,
+  type TuneEvidence,
+  type VmEvidence,
+} from './evidence.js';
 import { isPromotedEarly, isRemovable } from './examine-tuning.js';
+import { waitsForWatchdog } from './fence-time.js';
 import { expectedGaps, type GapInputs, type Gaps } from './gap.js';
 import { planTimers } from './timers.js';
 import { chooseWitness } from './witness.js';
@@ -160,13 +169,16 @@ function planActionLimit(evidence: TuneEvidence, threshold: string | undefined):
 }
 
 /** Shorter timers make a loss of quorum more likely, so this change precedes all others. */
-function planQuorumLoss({ settings, cmap, properties }: TuneEvidence): Proposal {
-  if (!canLoseQuorum(settings, cmap.has('quorum.device.model'))) return { changes: [], advice: [] };
+function planQuorumLoss(evidence: TuneEvidence): Change[] {
+  const { settings, cmap, properties } = evidence;
   const policy = properties.get('no-quorum-policy');
-  return {
-    changes: policy === 'freeze' ? [] : [propertyChange('no-quorum-policy', 'freeze', policy)],
-    advice: settings.diskless ? [SBD_RESET] : [],
-  };
+  if (policy === 'freeze' || !canLoseQuorum(settings, cmap.has('quorum.device.model'))) return [];
+  const resets = settings.diskless || disklessTimersOf(evidence) !== undefined;
+  return [resets ? freezeUnderSbdChange(policy) : propertyChange('no-quorum-policy', 'freeze', policy)];
+}
+
+function allowsArming(sbd: SbdTimers | undefined): boolean {
+  return !sbd || !brokenRules(sbd).some(preventsArming);
 }
 
 /**
@@ -184,7 +196,6 @@ export function planTuning(evidence: TuneEvidence, token_ms?: number, wants_jour
   const requires = early.filter(({ vm }) => vm.waits.some(({ cause }) => cause === 'requires'));
   const properties = planProperties(evidence, early);
   const timing = planTimers(evidence, token_ms);
-  const quorum = planQuorumLoss(evidence);
   const settingsOf = (isWanted: (plan: VmPlan) => boolean) =>
     plans.filter(isWanted).map(({ settings }) => settings);
   const reverts = (plan: VmPlan) =>
@@ -202,7 +213,7 @@ export function planTuning(evidence: TuneEvidence, token_ms?: number, wants_jour
   );
   const journaled = settingsOf(({ gets_journal }) => gets_journal);
   const changes: Change[] = [
-    ...quorum.changes,
+    ...planQuorumLoss(evidence),
     ...timing.changes,
     ...(limited.length > 0 ? [thresholdChange(limited)] : []),
     ...(reverted.length > 0 ? [requiresRemoval(reverted)] : []),
@@ -214,12 +225,23 @@ export function planTuning(evidence: TuneEvidence, token_ms?: number, wants_jour
     ...planActionLimit(evidence, properties.get('load-threshold')),
     ...(requires.length > 0 ? [requiresChange(requires.map(({ settings }) => settings))] : []),
   ];
-  const advice = [...quorum.advice, ...timing.advice, ...plans.flatMap((plan) => plan.advice)];
+  const advice = [...timing.advice, ...plans.flatMap((plan) => plan.advice)];
+  const sbd_now = disklessTimersOf(evidence);
+  const added_wait_ms = waitsForWatchdog(evidence.settings)
+    ? (timing.sbd?.wait_ms ?? 0) - (sbd_now?.wait_ms ?? 0)
+    : 0;
   const forecast = ({ vm, hosts, gets_witness, can_be_early }: VmPlan): VmForecast => {
     const now = inputsOf(evidence, vm);
     const delay_ms = timeOf(properties.get('transition-delay')) || now.transition_delay_ms;
-    const tuned = { ...now, timers: timing.timers, transition_delay_ms: delay_ms, waits: !can_be_early };
-    const is_armed = (now.is_armed && gets_witness) || hosts !== undefined;
+    const tuned = {
+      ...now,
+      timers: timing.timers,
+      fencing_ms: now.fencing_ms + added_wait_ms,
+      transition_delay_ms: delay_ms,
+      waits: !can_be_early,
+    };
+    const will_arm = hosts !== undefined || (gets_witness && (now.is_armed || !allowsArming(sbd_now)));
+    const is_armed = will_arm && allowsArming(timing.sbd);
     return {
       resource: vm.id,
       now: expectedGaps(now),

@@ -1,40 +1,16 @@
-// Chooses Corosync's timers and the timeout of the quorum device. Pure.
-import {
-  CONSENSUS_FACTOR,
-  DEFAULT_TIMERS,
-  HEARTBEAT_FACTOR,
-  numberOf,
-  SHORTEST_DEVICE_TIMEOUT_MS,
-  timersOf,
-  type Cmap,
-  type Timers,
-} from '../pacemaker/corosync-timers.js';
-import { PREFERENCE_KEY } from '../pacemaker/device-preference.js';
-import { hangThresholdOf } from '../pacemaker/hang-threshold.js';
-import type { Advice, Change, CommandLine, Proposal } from './change.js';
-import type { TuneEvidence } from './evidence.js';
-import { RELOAD, linksOf, pingObstacle, pingTimerChanges } from './ping-timers.js';
+// Plans the changes of Corosync's timers and of the quorum device's timeouts. Pure.
+import type { Timers } from '../pacemaker/corosync-timers.js';
+import type { TimerPlan } from './change.js';
+import { clusterObstacle } from './cluster-obstacle.js';
+import { disklessTimersOf, type TuneEvidence } from './evidence.js';
+import { deviceObstacle, timeoutChange, withTunedDevice } from './quorum-device.js';
+import { planSbdTimers } from './sbd-timers.js';
+import { planToken } from './token.js';
 
-/** Corosync's own default before version 3.1. */
-export const DEFAULT_TOKEN_MS = 1000;
-/** With a shorter token, Corosync would expel a node before knet has left a failed link. */
-export const TOKEN_RANGE_MS = { min: 300, max: 60_000 } as const;
-
-/** The defaults of corosync.conf(5) and corosync-qdevice(8). */
-const COROSYNC = { ...DEFAULT_TIMERS, coefficient_ms: 650, retransmits: 4, join_ms: 50 };
-/** Corosync refuses to start with a shorter timeout. */
-const SHORTEST_TIMER_MS = 30;
-/** Larger clusters keep their token_coefficient. */
-const SMALL_CLUSTER_NODES = 5;
-/** corosync-qnetd drops a node within 1.2 times the timeout. With this factor, that ends before Corosync's detection. */
-const DEVICE_TIMEOUT_PER_TOKEN = 1.75;
-
-export interface TimerPlan extends Proposal {
-  readonly timers: Timers;
-}
-
-/** @param requested_ms the value of `--token`. Without it, no timer gets longer. */
+/** @param requested_ms the value of `--token` */
 export function planTimers(evidence: TuneEvidence, requested_ms: number | undefined): TimerPlan {
+  const sbd = disklessTimersOf(evidence);
+  if (sbd) return planSbdTimers(evidence, sbd, requested_ms);
   const token = planToken(evidence, requested_ms);
   const device = planDevice(evidence, token.timers);
   return {
@@ -44,163 +20,12 @@ export function planTimers(evidence: TuneEvidence, requested_ms: number | undefi
   };
 }
 
-function planToken(evidence: TuneEvidence, requested_ms: number | undefined): TimerPlan {
-  const { cmap, settings } = evidence;
-  const now = timersOf(cmap);
-  const nodes = settings.nodes.length;
-  const configured_ms = numberOf(cmap, 'totem.token', COROSYNC.token_ms);
-  const base_ms = requested_ms ?? Math.min(configured_ms, DEFAULT_TOKEN_MS);
-  const coefficient_ms = numberOf(cmap, 'totem.token_coefficient', COROSYNC.coefficient_ms);
-  const token_ms = base_ms + (nodes > SMALL_CLUSTER_NODES ? (nodes - 2) * coefficient_ms : 0);
-  const derived_ms = Math.round(CONSENSUS_FACTOR * token_ms);
-  const mayBeShort = nodes === 2 && (token_ms >= DEFAULT_TOKEN_MS || linksOf(cmap).length < 2);
-  const keepsConsensus =
-    cmap.has('totem.consensus') &&
-    (now.consensus_ms === derived_ms || (mayBeShort && now.consensus_ms < derived_ms));
-  const timers = { ...now, token_ms, consensus_ms: keepsConsensus ? now.consensus_ms : derived_ms };
-  const isShorter = token_ms + timers.consensus_ms < now.token_ms + now.consensus_ms;
-  const isSame = token_ms === now.token_ms && timers.consensus_ms === now.consensus_ms;
-  if (requested_ms === undefined ? !isShorter : isSame) return { timers: now, changes: [], advice: [] };
-
-  const obstacle =
-    clusterObstacle(evidence) ??
-    totemObstacle(cmap, timers) ??
-    pingObstacle(cmap, token_ms, timers.consensus_ms) ??
-    (requested_ms === undefined ? deliberateToken(configured_ms) : undefined);
-  if (obstacle) return { timers: now, changes: [], advice: [{ refused: 'token', ...obstacle }] };
-
-  // pcs removes an option that has an empty value.
-  const options = Object.entries({
-    token: `${base_ms}`,
-    ...(nodes > 2 && nodes <= SMALL_CLUSTER_NODES && coefficient_ms > 0 && { token_coefficient: '0' }),
-    ...(cmap.has('totem.consensus') && !keepsConsensus && { consensus: '' }),
-  });
-  const update = (pairs: string[]): CommandLine => ['pcs', 'cluster', 'config', 'update', 'totem', ...pairs];
-  const edits = options.map(([name, value]) => (value === '' ? `remove ${name}` : `set ${name}: ${value}`));
-  const hang = describeHangThreshold(now.token_ms, token_ms);
-  const change: Change = {
-    id: 'token',
-    summary: `Change Corosync's token timeout from ${now.token_ms} ms to ${token_ms} ms`,
-    benefit: `Corosync detects a failed node after ${token_ms + timers.consensus_ms} ms instead of ${now.token_ms + now.consensus_ms} ms.${hang.benefit}`,
-    risk: `A node that stalls for longer than the new detection time is fenced. That can cost an unprotected guest. A slightly shorter stall of its network has the same effect.${hang.risk}${token_ms < DEFAULT_TOKEN_MS ? ' This token needs physical hosts and a network that only Corosync uses.' : ''}`,
-    other_resources:
-      'The same detection time applies to all resources. Those on a fenced node restart elsewhere.',
-    // A reload derives knet's ping timers from the previous token, so a second one must follow that of pcs.
-    commands: [update(options.map(([name, value]) => `${name}=${value}`)), RELOAD],
-    undo: [update(options.map(([name]) => `${name}=${cmap.get(`totem.${name}`) ?? ''}`)), RELOAD],
-    without_pcsd: `in the totem section of /etc/corosync/corosync.conf on every node, ${edits.join(', ')}; then run this twice on one node: ${RELOAD.join(' ')}`,
-    expected: { 'runtime.config.totem.token': token_ms },
-  };
-  return { timers, changes: [...pingTimerChanges(cmap, token_ms), change], advice: [] };
-}
-
-/** The sentences for the threshold that follows the token. They are empty if it stays the same. */
-function describeHangThreshold(old_token_ms: number, token_ms: number): Pick<Change, 'benefit' | 'risk'> {
-  const before_ms = hangThresholdOf(old_token_ms);
-  const after_ms = hangThresholdOf(token_ms);
-  if (after_ms === before_ms) return { benefit: '', risk: '' };
-  return {
-    benefit: ` Kemari ends a hung primary after ${after_ms} ms instead of ${before_ms} ms.`,
-    risk: ` A guest whose engine or QEMU is stopped for ${after_ms} ms fails over, and is unprotected until a resync has ended.`,
-  };
-}
-
-function clusterObstacle({ uses_sbd, uses_dlm, votes, settings }: TuneEvidence): Advice | undefined {
-  if (uses_sbd)
-    return {
-      reason:
-        "the cluster uses SBD, whose timeouts must match Corosync's, and which resets a node that loses quorum",
-      next_step: 'change the timers by hand, together with those of SBD; see sbd(8)',
-    };
-  if (uses_dlm)
-    return {
-      reason:
-        'the cluster uses DLM: a false failure detection would block its locks on all nodes until a node is fenced',
-      next_step: 'keep the timers that the vendor of the cluster file system or of lvmlockd supports',
-    };
-  if ((votes?.members.length ?? 0) < settings.nodes.length)
-    return {
-      reason: 'not all nodes are in the cluster, and an absent node would return with other timers',
-      next_step: 'start the missing nodes, then run kemari tune again; see: pcs quorum status',
-    };
-  return undefined;
-}
-
-/** Finds explicit values in corosync.conf that do not fit the new timers. */
-function totemObstacle(cmap: Cmap, { token_ms, consensus_ms }: Timers): Advice | undefined {
-  const totem = (name: string, fallback = 0) => numberOf(cmap, `totem.${name}`, fallback);
-  const retransmits = totem('token_retransmits_before_loss_const', COROSYNC.retransmits);
-  const conflicts = {
-    token_retransmit: cmap.has('totem.token_retransmit'),
-    hold: cmap.has('totem.hold'),
-    token_retransmits_before_loss_const: token_ms / (retransmits + 0.2) < SHORTEST_TIMER_MS,
-    join: totem('join', COROSYNC.join_ms) >= consensus_ms,
-    send_join: totem('join', COROSYNC.join_ms) + totem('send_join') >= consensus_ms,
-  };
-  const [name] = Object.entries(conflicts).find(([, isConflict]) => isConflict) ?? [];
-  if (name !== undefined)
-    return {
-      reason: `corosync.conf sets ${name}, which may not fit a token of ${token_ms} ms`,
-      next_step: `remove it, then run kemari tune again: pcs cluster config update totem ${name}=`,
-    };
-  return undefined;
-}
-
-function deliberateToken(configured_ms: number): Advice | undefined {
-  if (configured_ms <= COROSYNC.token_ms) return undefined;
-  return {
-    reason: `corosync.conf raises the token to ${configured_ms} ms, which suggests hosts or a network that can stall`,
-    next_step: `if they do not: kemari tune --token ${DEFAULT_TOKEN_MS}`,
-  };
-}
-
 function planDevice(evidence: TuneEvidence, timers: Timers): TimerPlan {
-  const { cmap } = evidence;
-  const device_ms = Math.max(
-    SHORTEST_DEVICE_TIMEOUT_MS,
-    Math.round(DEVICE_TIMEOUT_PER_TOKEN * timers.token_ms),
-  );
-  if (timers.device_ms === undefined || timers.device_ms <= device_ms)
-    return { timers, changes: [], advice: [] };
-  const obstacle = clusterObstacle(evidence) ?? deviceObstacle(evidence, device_ms);
+  const tuned = withTunedDevice(timers);
+  const { device_ms: old_ms = 0 } = timers;
+  const { device_ms: new_ms = 0 } = tuned;
+  if (new_ms === old_ms) return { timers, changes: [], advice: [] };
+  const obstacle = clusterObstacle(evidence) ?? deviceObstacle(evidence, new_ms);
   if (obstacle) return { timers, changes: [], advice: [{ refused: 'quorum-device', ...obstacle }] };
-  const update = (value: string): CommandLine => ['pcs', 'quorum', 'device', 'update', `timeout=${value}`];
-  const change: Change = {
-    id: 'quorum-device',
-    summary: `Change the quorum device's timeout from ${timers.device_ms} ms to ${device_ms} ms`,
-    benefit: 'The surviving node has the vote as soon as Corosync has detected the failure.',
-    risk: `A stall of the quorum device or its network for more than ${Math.round(HEARTBEAT_FACTOR * device_ms)} ms can suspend its vote. While a node is absent, that costs the quorum. The vote is also missing for a few seconds while pcs restarts corosync-qdevice.`,
-    other_resources:
-      'They recover sooner after a node failure. Without quorum they keep running, but Pacemaker starts and recovers none.',
-    commands: [update(`${device_ms}`)],
-    undo: [update(cmap.get('quorum.device.timeout') ?? '')],
-    without_pcsd: `in the device section of /etc/corosync/corosync.conf on every node, set timeout: ${device_ms}; run corosync-cfgtool -R on one node; then run this on every node: systemctl restart corosync-qdevice`,
-    expected: { 'quorum.device.timeout': device_ms },
-  };
-  return { timers: { ...timers, device_ms }, changes: [change], advice: [] };
-}
-
-function deviceObstacle({ cmap, votes }: TuneEvidence, device_ms: number): Advice | undefined {
-  const members = votes?.members ?? [];
-  if (members.reduce((sum, one) => sum + one.votes, 0) < (votes?.needed ?? Infinity))
-    return {
-      reason: 'the nodes would lose quorum while corosync-qdevice restarts',
-      next_step: 'give the quorum device fewer votes than the nodes have together; see: pcs quorum status',
-    };
-  if (members.some(({ has_device_vote }) => has_device_vote !== true))
-    return {
-      reason: 'the quorum device does not vote for all nodes',
-      next_step:
-        'start corosync-qnetd on its host and corosync-qdevice on each node, then run kemari tune again',
-    };
-  const heuristics = (name: string) => cmap.get(`quorum.device.heuristics.${name}`);
-  // Kemari's own heuristic returns at once.
-  const isOn = (heuristics('mode') ?? 'off') !== 'off' && !cmap.has(PREFERENCE_KEY);
-  if (isOn && heuristics('timeout') === undefined)
-    return {
-      reason: `the heuristics of the quorum device would time out after ${device_ms / 2} ms`,
-      next_step:
-        'give them their own timeout, then run kemari tune again: pcs quorum device update heuristics timeout=5000',
-    };
-  return undefined;
+  return { timers: tuned, changes: [timeoutChange(evidence, old_ms, new_ms)], advice: [] };
 }

@@ -8,7 +8,7 @@ import type { TuneEvidence, VmEvidence } from '../../src/tune/evidence.js';
 type Pairs = Readonly<Record<string, string>>;
 
 export interface Cluster extends Partial<
-  Pick<TuneEvidence, 'votes' | 'uses_sbd' | 'uses_dlm' | 'is_limit_pending'>
+  Pick<TuneEvidence, 'votes' | 'sbd' | 'uses_sbd' | 'uses_dlm' | 'is_limit_pending'>
 > {
   readonly nodes?: number;
   readonly qdevice?: boolean;
@@ -24,6 +24,9 @@ export interface Cluster extends Partial<
   readonly clone?: Pairs;
   readonly operations?: string;
   readonly constraints?: string;
+  /** Fence devices. */
+  readonly devices?: string;
+  readonly levels?: string;
   readonly promote_on_fail?: string;
 }
 
@@ -50,7 +53,7 @@ export function cibOf(cluster: Cluster): Element {
   );
   return parseXml(`<cib><crm_config>${nvpairs(properties)}</crm_config>
     <nodes>${names.map((name) => `<node uname="${name}"/>`).join('')}</nodes>
-    <resources>${clones.join('')}</resources><constraints>${constraints}</constraints></cib>`);
+    <resources>${clones.join('')}${cluster.devices ?? ''}</resources><fencing-topology>${cluster.levels ?? ''}</fencing-topology><constraints>${constraints}</constraints></cib>`);
 }
 
 export function evidenceOf(cluster: Cluster = {}): TuneEvidence {
@@ -79,7 +82,11 @@ export function evidenceOf(cluster: Cluster = {}): TuneEvidence {
       : { key_error, answering: [] };
   return {
     ...{ settings, cores: 2, fence_time: { ms: 10_000, samples: 1 } },
-    ...{ uses_sbd: cluster.uses_sbd ?? false, uses_dlm: cluster.uses_dlm ?? false },
+    ...{
+      sbd: cluster.sbd,
+      uses_sbd: cluster.uses_sbd ?? cluster.sbd !== undefined,
+      uses_dlm: cluster.uses_dlm ?? false,
+    },
     is_limit_pending: cluster.is_limit_pending ?? false,
     properties: new Map(Object.entries(properties)),
     cmap: new Map(Object.entries(cmap)),

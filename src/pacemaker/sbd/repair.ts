@@ -15,6 +15,8 @@ import {
 /** Leaves room for a slow vote. Each further second delays the end of a fencing. */
 const ADVISED_SYNC_MS = 5000;
 const DEVICE_STEP_MS = 250;
+/** pcs restarts corosync-qdevice, and a single node would lose quorum meanwhile. */
+const ALL_ONLINE = 'while all nodes are online';
 
 const wholeSeconds = (ms: number): number => Math.ceil(ms / 1000) * 1000;
 const breaks = (timers: SbdTimers, ...rules: readonly BrokenRule['rule'][]): boolean =>
@@ -25,23 +27,31 @@ const breaks = (timers: SbdTimers, ...rules: readonly BrokenRule['rule'][]): boo
  * `device_ms`, `sync_ms`, and then the token. No step then breaks a rule that holds both for `now` and for the result.
  */
 export function fitTimers(now: SbdTimers, goal: SbdTimers): SbdTimers {
-  const device = fitDevice(goal);
-  const sync_ms = fitSync(now, device);
-  const needed_ms = Math.max(
-    shortestWaitOf({ ...now, sync_ms }),
-    shortestWaitOf({ ...goal, sync_ms }),
-    shortestWaitOf({ ...now, sync_ms, watchdog_ms: goal.watchdog_ms }),
-  );
-  const wait_ms = now.wait_ms === 0 || now.wait_ms >= needed_ms ? now.wait_ms : wholeSeconds(needed_ms);
-  const limit_ms = now.limit_ms >= wait_ms ? now.limit_ms : wholeSeconds(wait_ms);
-  return { ...device, sync_ms, wait_ms, limit_ms };
+  // A shorter sync_timeout precedes the new token, so the vote must also fit it with the old token.
+  const { device_ms } = breaks(now, 'trust') ? fitDevice({ ...now, device_ms: goal.device_ms }) : goal;
+  const device = fitDevice({ ...goal, device_ms });
+  return fitWait(now, { ...device, sync_ms: fitSync(now, device) });
 }
 
-/** Shortens a timeout that breaks a rule, until the vote is ready at the end of the detection. */
+/** Raises only the two properties of Pacemaker, so that they fit the token and the watchdog timeout of `now` and of `goal`. */
+export function fitWait(now: SbdTimers, goal: SbdTimers): SbdTimers {
+  const { token_ms, consensus_ms } = now;
+  const needed_ms = Math.max(shortestWaitOf(goal), shortestWaitOf({ ...goal, token_ms, consensus_ms }));
+  const wait_ms = now.wait_ms === 0 || now.wait_ms >= needed_ms ? now.wait_ms : wholeSeconds(needed_ms);
+  const limit_ms = now.limit_ms >= wait_ms ? now.limit_ms : wholeSeconds(wait_ms);
+  return { ...goal, wait_ms, limit_ms };
+}
+
+/** Shortens a timeout that breaks a rule, at most until the vote is ready at the end of the detection. */
 function fitDevice(timers: SbdTimers): SbdTimers {
-  if (timers.device_ms === undefined || !breaks(timers, 'trust', 'vote', 'survival')) return timers;
+  if (timers.device_ms === undefined) return timers;
+  const sync_ms = breaks(timers, 'trust') ? Math.min(timers.watchdog_ms, ADVISED_SYNC_MS) : timers.sync_ms;
   let { device_ms } = timers;
-  while (device_ms > SHORTEST_DEVICE_TIMEOUT_MS && decisionOf({ device_ms }) > detectionOf(timers))
+  while (
+    device_ms > SHORTEST_DEVICE_TIMEOUT_MS &&
+    decisionOf({ device_ms }) > detectionOf(timers) &&
+    breaks({ ...timers, device_ms, sync_ms }, 'vote', 'survival')
+  )
     device_ms = (Math.ceil(device_ms / DEVICE_STEP_MS) - 1) * DEVICE_STEP_MS;
   return { ...timers, device_ms };
 }
@@ -63,8 +73,8 @@ export function repairSteps(now: SbdTimers, prefix: FencingTimeouts['prefix'], g
   const steps: [key: keyof SbdTimers, step: string][] = [
     ['limit_ms', `pcs property set ${prefix}-timeout=${fitted.limit_ms / 1000}`],
     ['wait_ms', `pcs property set ${prefix}-watchdog-timeout=${fitted.wait_ms / 1000}`],
-    ['device_ms', `pcs quorum device update timeout=${fitted.device_ms ?? ''}`],
-    ['sync_ms', `pcs quorum device update sync_timeout=${fitted.sync_ms}`],
+    ['device_ms', `${ALL_ONLINE}: pcs quorum device update timeout=${fitted.device_ms ?? ''}`],
+    ['sync_ms', `${ALL_ONLINE}: pcs quorum device update sync_timeout=${fitted.sync_ms}`],
     // `pcs stonith sbd enable` would also remove stonith-watchdog-timeout, and reset the other settings of SBD.
     [
       'watchdog_ms',

@@ -96,6 +96,10 @@ export interface BrokenRule {
   readonly ends_fencing_early: boolean;
 }
 
+export function preventsArming({ resets_survivor, ends_fencing_early }: BrokenRule): boolean {
+  return resets_survivor || ends_fencing_early;
+}
+
 /** @param prefix begins the names of the cluster properties */
 export function brokenRules(timers: SbdTimers, prefix: FencingTimeouts['prefix'] = 'stonith'): BrokenRule[] {
   const { sync_ms, watchdog_ms, wait_ms, limit_ms } = timers;
