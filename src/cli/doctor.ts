@@ -10,6 +10,7 @@ import { examineHost, type HostEvidence } from '../doctor/examine-host.js';
 import { examineLibvirtGuests } from '../doctor/examine-libvirt-guests.js';
 import { examineLogs } from '../doctor/examine-logs.js';
 import { examineTimeoutsForSize } from '../doctor/examine-operations.js';
+import { examineSbd } from '../doctor/examine-sbd.js';
 import { examineSelftest } from '../doctor/examine-selftest.js';
 import { examineThrottle } from '../doctor/examine-throttle.js';
 import { examineXen } from '../doctor/examine-xen.js';
@@ -24,7 +25,9 @@ import { explainAbsence } from '../monitoring/explain-absence.js';
 import { readOverview } from '../monitoring/overview.js';
 import { readAttributeHazards } from '../monitoring/read-hazards.js';
 import { isActionLimitPending } from '../pacemaker/action-limit.js';
+import { parseCmap } from '../pacemaker/corosync-links.js';
 import { quorumVotes } from '../pacemaker/quorum-votes.js';
+import { readConfiguredSbd, readRunningSbd } from '../pacemaker/sbd/node.js';
 import {
   cib,
   clusterStatus,
@@ -94,6 +97,13 @@ async function examineLocally(
   );
   const ports = await Promise.all(cluster.settings.vms.map(({ id }) => testSyncPorts(id, host.node)));
   const findings = [
+    ...examineSbd({
+      node: host.node,
+      settings: cluster.settings,
+      cmap: await corosyncMap().then(parseCmap, () => undefined),
+      running: await readRunningSbd(),
+      configured: await readConfiguredSbd(),
+    }),
     ...gap,
     ...examineHost(host),
     ...ports.flat().map((one) => examineSyncPort(host.node, one)),
