@@ -3,22 +3,24 @@
 use stateright::Checker;
 
 use crate::model::topology::{
-    Action, Fault, Guard, PRIMARY_IS_GRANTED, QUORUM_IS_STALE, SAME_SURVIVOR, SECONDARY_IS_GRANTED,
-    Topology, VOTER_FAILS,
+    Action, COPY_SURVIVES, DEVICE, Fault, Guard, HOLDER_RESETS, HOLDER_STAYS_UP, NODE_RESETS,
+    PRIMARY_IS_GRANTED, QUORUM_IS_STALE, SAME_SURVIVOR, SECONDARY_IS_GRANTED, Topology,
+    VOTER_FAILS,
 };
 use crate::search::{assert_violated, search};
 
-fn with_device(nodes: usize) -> Topology {
+pub fn with_device(nodes: usize) -> Topology {
     Topology {
         nodes,
         has_device: true,
+        self_fences: false,
         missing: &[],
         allows: |_| true,
         faults_max: 2,
     }
 }
 
-fn without_device(nodes: usize) -> Topology {
+pub fn without_device(nodes: usize) -> Topology {
     Topology {
         has_device: false,
         ..with_device(nodes)
@@ -30,7 +32,14 @@ impl Topology {
         Self { missing, ..self }
     }
 
-    fn with_one_fault(self) -> Self {
+    pub fn with_sbd(self) -> Self {
+        Self {
+            self_fences: true,
+            ..self
+        }
+    }
+
+    pub fn with_one_fault(self) -> Self {
         Self {
             faults_max: 1,
             ..self
@@ -156,4 +165,75 @@ fn promoted_secondary_must_set_the_heuristic() {
     for topology in [with_device(2), with_device(4)] {
         assert_needed(&[Guard::SecondaryPassesAfterwards], topology);
     }
+}
+
+#[test]
+fn primary_without_a_sync_link_must_set_the_heuristic() {
+    const MISSING: &[Guard] = &[Guard::UnprotectedPrimaryPasses];
+    assert_needed(MISSING, with_device(2));
+    let topology = with_device(2).with_sbd().without(MISSING);
+    assert_violated(MISSING, topology, HOLDER_STAYS_UP);
+}
+
+#[test]
+fn sbd_does_not_reset_the_holder_or_both_copies() {
+    for topology in [with_device(2), without_device(3)] {
+        let checker = search(topology.with_sbd(), None);
+        for property in [
+            SAME_SURVIVOR,
+            HOLDER_STAYS_UP,
+            COPY_SURVIVES,
+            QUORUM_IS_STALE,
+        ] {
+            checker.assert_no_discovery(property);
+        }
+        for example in [
+            PRIMARY_IS_GRANTED,
+            SECONDARY_IS_GRANTED,
+            NODE_RESETS,
+            HOLDER_RESETS,
+        ] {
+            checker.assert_any_discovery(example);
+        }
+    }
+}
+
+/// A third node without corosync-qdevice resets itself after the next fault, and the holder then lacks its vote. No rule
+/// for the claim prevents that, because a pair without a witness resets too.
+#[test]
+fn third_node_without_the_device_vote_can_reset_the_holder() {
+    search(with_device(3).with_sbd(), None).assert_any_discovery(HOLDER_STAYS_UP);
+}
+
+#[test]
+fn loss_of_the_third_machine_resets_no_node() {
+    let topology = Topology {
+        allows: |fault| {
+            matches!(
+                fault,
+                Fault::PowerOff(DEVICE)
+                    | Fault::StopDaemon(_)
+                    | Fault::Partition(0b11)
+                    | Fault::LoseSyncLink
+            )
+        },
+        ..with_device(2).with_sbd()
+    };
+    search(topology, None).assert_no_discovery(NODE_RESETS);
+}
+
+#[test]
+fn watchdog_must_outlast_the_vote() {
+    const MISSING: &[Guard] = &[Guard::WatchdogOutlastsVote];
+    for property in [HOLDER_STAYS_UP, COPY_SURVIVES] {
+        let topology = with_device(2).with_sbd().with_one_fault().without(MISSING);
+        assert_violated(MISSING, topology, property);
+    }
+}
+
+#[test]
+fn primary_must_have_the_device_vote_with_sbd() {
+    const MISSING: &[Guard] = &[Guard::PrimaryHasDeviceVote];
+    let topology = with_device(2).with_sbd().without(MISSING);
+    assert_violated(MISSING, topology, HOLDER_STAYS_UP);
 }

@@ -14,7 +14,8 @@ impl Topology {
 
     pub(super) fn set_heuristic(&self, state: &mut State) -> Option<()> {
         require(self.needs_heuristic() && !has(state.heuristics, PRIMARY))?;
-        require(hears_only(state, PRIMARY, SECONDARY))?;
+        // The witness's reply also names the holder.
+        require(hears_only(state, PRIMARY, SECONDARY) && state.holder != Some(SECONDARY))?;
         state.heuristics |= only(PRIMARY);
         state.is_heuristic_late = !has(state.members[PRIMARY], SECONDARY);
         Some(())
@@ -41,12 +42,30 @@ impl Topology {
         if self.has_guard(Guard::OnlyMembersCount) {
             counted &= state.members[PRIMARY] | only(DEVICE);
         }
+        if self.self_fences && self.has_device && self.has_guard(Guard::PrimaryHasDeviceVote) {
+            require(has(state.voted, PRIMARY))?;
+        }
         require(self.is_majority(counted) || !self.has_guard(Guard::PrimaryReachesMajority))?;
 
         if state.is_heuristic_late && self.has_guard(Guard::LateHeuristicNeedsQuorum) {
             require(self.has_quorum_without(state, PRIMARY, SECONDARY))?;
         }
         state.holder = Some(PRIMARY);
+        Some(())
+    }
+
+    /// The secondary has confirmed over Corosync that only the sync link has failed.
+    pub(super) fn claim_without_link(&self, state: &mut State) -> Option<()> {
+        require(state.holder.is_none() && state.is_heard(PRIMARY) && state.reset == 0)?;
+        require(has(
+            state.members[PRIMARY] & state.reach(PRIMARY),
+            SECONDARY,
+        ))?;
+        require(self.has_quorum(state, PRIMARY) && self.reaches_majority(state, PRIMARY))?;
+        state.holder = Some(PRIMARY);
+        if self.has_ties() && self.has_guard(Guard::UnprotectedPrimaryPasses) {
+            state.heuristics |= only(PRIMARY);
+        }
         Some(())
     }
 
@@ -59,7 +78,8 @@ impl Topology {
         if self.has_ties() && self.has_guard(Guard::SecondaryPassesAfterwards) {
             state.heuristics |= only(SECONDARY);
         }
-        if has_quorum && state.faults > 1 && !self.reaches_majority(state, SECONDARY) {
+        let has_second_loss = state.faults > 1 || state.reset & !only(PRIMARY) != 0;
+        if has_quorum && has_second_loss && !self.has_voting_majority(state, SECONDARY) {
             state.setback = Some(Setback::QuorumWasStale);
         }
         Some(())

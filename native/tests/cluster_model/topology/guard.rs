@@ -20,4 +20,10 @@ pub enum Guard {
     SecondaryNeedsQuorum,
     /// If the device can decide a tie, the secondary sets a passing heuristic once it runs unprotected.
     SecondaryPassesAfterwards,
+    /// So does a primary that runs unprotected because only the sync link has failed.
+    UnprotectedPrimaryPasses,
+    /// With diskless SBD, the primary claims only while the device votes for it.
+    PrimaryHasDeviceVote,
+    /// With diskless SBD, the watchdog expires only after Corosync and the device have decided. The timers ensure that.
+    WatchdogOutlastsVote,
 }

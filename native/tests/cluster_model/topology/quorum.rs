@@ -8,9 +8,14 @@ impl Topology {
         2 * voters.count_ones() > self.machines().count_ones()
     }
 
+    pub(super) fn has_quorum(&self, state: &State, node: Machine) -> bool {
+        let voters = state.members[node] | (Set::from(has(state.voted, node)) << DEVICE);
+        let is_half = 2 * voters.count_ones() == self.machines().count_ones();
+        self.is_majority(voters) || (self.has_tie_breaker() && is_half && has(voters, state.lowest))
+    }
+
     pub(super) fn has_quorum_without(&self, state: &State, node: Machine, lost: Machine) -> bool {
-        let vote = Set::from(has(state.voted, node)) << DEVICE;
-        !has(state.members[node], lost) && self.is_majority(state.members[node] | vote)
+        !has(state.members[node], lost) && self.has_quorum(state, node)
     }
 
     /// A node whose membership changes evaluates its heuristic and needs a new vote.
@@ -26,13 +31,13 @@ impl Topology {
     }
 
     pub(super) fn time_out_clients(state: &mut State) {
-        state.clients &= state.reach(DEVICE);
+        state.clients &= state.callers();
         state.voted &= state.clients;
     }
 
     /// Connects the nodes that reach the device. The device votes unless it waits for a client that it does not reach.
     pub(super) fn vote(&self, state: &mut State) {
-        let reached = state.reach(DEVICE) & state.running();
+        let reached = state.callers();
         evaluate_heuristics(state, reached & !state.clients);
         state.clients |= reached;
         if state.clients == reached {

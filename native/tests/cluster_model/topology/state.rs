@@ -29,7 +29,7 @@ pub enum Setback {
     HolderFailed,
     /// After the grant, a machine whose vote the holder needed lost power or was cut off.
     VoterFailed,
-    /// The secondary claimed with quorum, because Corosync had not yet reported the second fault.
+    /// The secondary claimed with quorum, because Corosync had not yet reported the second fault, or a third node's reset.
     QuorumWasStale,
 }
 
@@ -45,6 +45,10 @@ pub struct State {
     pub links: [Set; DEVICE + 1],
     /// The nodes whose witness datagrams are lost.
     pub muted: Set,
+    /// The machines on which the quorum device's daemon has died: corosync-qnetd, or corosync-qdevice on a node.
+    pub deaf: Set,
+    /// The nodes that their watchdog has reset.
+    pub reset: Set,
     pub faults: u8,
 
     /// The membership that Corosync last reported on each node.
@@ -81,8 +85,21 @@ impl State {
         }
     }
 
+    /// A node that has been reset has no ticket, so it sends no heartbeat.
     pub fn is_heard(&self, node: Machine) -> bool {
-        has(self.reach(self.ticket_host) & !self.muted, node)
+        has(
+            self.reach(self.ticket_host) & !self.muted & !self.reset,
+            node,
+        )
+    }
+
+    /// The nodes that can connect to the quorum device.
+    pub fn callers(&self) -> Set {
+        if has(self.deaf, DEVICE) {
+            0
+        } else {
+            self.reach(DEVICE) & self.running() & !self.deaf
+        }
     }
 
     pub fn cut(&mut self, one: Set, other: Set) {
