@@ -27,7 +27,20 @@ export function examineSbd(evidence: SbdEvidence): readonly Finding[] {
   if (!running || running.has_disks || !cmap) return [watchdog];
   const timers = sbdTimersOf(cmap, settings.timeouts, running);
   const result = examineTimers(timers, settings) ?? examineRestart(timers, running, evidence);
-  return [watchdog, { about: 'timers of SBD', ...result }];
+  return [watchdog, { about: 'timers of SBD', ...result }, ...examineReaction(settings)];
+}
+
+/** The fencer does not notice that its target has returned (remote_op_watchdog_done). */
+function examineReaction({ diskless, resets_when_fenced }: ClusterSettings): readonly Finding[] {
+  if (!diskless || resets_when_fenced) return [];
+  return [
+    {
+      about: 'fence-reaction',
+      verdict: 'weak',
+      says: 'if a split ends before the watchdog expires, the fenced node only stops Pacemaker, and can keep running its guests',
+      remedy: 'pcs property set fence-reaction=panic',
+    },
+  ];
 }
 
 function examineWatchdog({ node, running, configured }: SbdEvidence): Result {
@@ -96,13 +109,12 @@ function examineRestart(
       says: `${file} has changed: after the next start of ${node}, ${broken.reason}`,
       remedy: `set SBD_WATCHDOG_TIMEOUT=${running.watchdog_ms / 1000} in ${file}`,
     };
-  // The fencer does not notice that the node has returned (remote_op_watchdog_done), and Pacemaker exits on a node that hears of
-  // its own fencing (handle_fence_notification).
+  // See handle_fence_notification in Pacemaker's controller.
   if (!starts_at_boot || start_delay_ms >= timers.wait_ms) return sound;
   return {
     ...sound,
     note: true,
-    says: `${sound.says}. If ${node} boots faster than that, Pacemaker stops there again, and the guests stay unprotected`,
+    says: `${sound.says}. If ${node} boots faster than that, it learns of its fencing and leaves the cluster again`,
     remedy: `if it does, set SBD_DELAY_START=${Math.ceil(timers.wait_ms / 1000)} in ${file}`,
   };
 }

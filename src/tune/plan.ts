@@ -6,7 +6,7 @@ import { timersOf } from '../pacemaker/corosync-timers.js';
 import { timeOf } from '../pacemaker/fencing-settings.js';
 import { advisedTransitionDelay, EARLY_PROPERTIES } from '../pacemaker/early-promotion.js';
 import { operationHazards } from '../pacemaker/hazards.js';
-import { brokenRules, preventsArming, type SbdTimers } from '../pacemaker/sbd/rules.js';
+import { brokenRules, type SbdTimers } from '../pacemaker/sbd/rules.js';
 import { topologyObstacle } from '../witness/topology.js';
 import type { Advice, Change, Proposal } from './change.js';
 import {
@@ -178,7 +178,7 @@ function planQuorumLoss(evidence: TuneEvidence): Change[] {
 }
 
 function allowsArming(sbd: SbdTimers | undefined): boolean {
-  return !sbd || !brokenRules(sbd).some(preventsArming);
+  return !sbd || !brokenRules(sbd).some(({ resets_survivor }) => resets_survivor);
 }
 
 /**

@@ -1,7 +1,7 @@
 // Plans the timers of a cluster with diskless SBD. No change breaks a rule that held before it, so tune may stop after any. Pure.
 import { detectionOf, type Timers } from '../pacemaker/corosync-timers.js';
 import { fitTimers, fitWait, repairSteps } from '../pacemaker/sbd/repair.js';
-import { brokenRules, preventsArming, type BrokenRule, type SbdTimers } from '../pacemaker/sbd/rules.js';
+import { brokenRules, type BrokenRule, type SbdTimers } from '../pacemaker/sbd/rules.js';
 import type { Advice, Change, TimerPlan } from './change.js';
 import { fencingTimeoutChange } from './cib-changes.js';
 import { clusterObstacle } from './cluster-obstacle.js';
@@ -113,10 +113,8 @@ function tokenObstacle(
 function remainingFaults({ settings }: TuneEvidence, tuned: SbdTimers, has_changes: boolean): Advice[] {
   const { prefix } = settings.timeouts;
   const steps = [...(has_changes ? ['make the changes above'] : []), ...repairSteps(tuned, prefix)];
-  return brokenRules(tuned, prefix)
-    .filter(preventsArming)
-    .map(({ reason }) => ({
-      reason: `no pair can arm, because ${reason}`,
-      next_step: steps.join('; then '),
-    }));
+  return brokenRules(tuned, prefix).map(({ reason, resets_survivor }) => ({
+    reason: resets_survivor ? `no pair can arm, because ${reason}` : reason,
+    next_step: steps.join('; then '),
+  }));
 }

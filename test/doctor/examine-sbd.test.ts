@@ -57,6 +57,11 @@ test('a missing watchdog is bad, and softdog is weak', () => {
   expect(verdicts(found({ watchdog }))).toEqual(['weak', 'good']);
 });
 
+test('a node that survives its fencing must reset', () => {
+  const findings = examineSbd(evidenceWith(RECIPE, { properties: { 'fence-reaction': 'stop' } }));
+  expect(findings.at(-1)).toMatchObject({ about: 'fence-reaction', verdict: 'weak' });
+});
+
 test('the rules do not apply to SBD with a disk', () => {
   expect(verdicts(found({ has_disks: true, watchdog_ms: 5000 }))).toEqual(['good']);
 });

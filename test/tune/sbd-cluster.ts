@@ -34,6 +34,7 @@ export function sbdCluster(timers: SbdTimers, rest: Cluster = {}): Cluster {
     },
     properties: {
       'have-watchdog': 'true',
+      'fence-reaction': 'panic',
       'stonith-watchdog-timeout': `${wait_ms / 1000}`,
       'stonith-timeout': `${limit_ms / 1000}`,
       ...rest.properties,

@@ -158,8 +158,10 @@ test('tune says why a pair cannot arm, and predicts its wait for the fencing', (
 });
 
 test('a pair arms once tune has repaired the timers', () => {
-  const vm = { has_witness: true, unarmed_reason: 'stonith-watchdog-timeout is too short' };
-  const [forecast] = planTuning(evidenceOf(sbdCluster({ ...RECIPE, wait_ms: 20_000 }, { vm }))).vms;
+  const vm = { has_witness: true, unarmed_reason: 'SBD_WATCHDOG_TIMEOUT is too short' };
+  const [forecast] = planTuning(
+    evidenceOf(sbdCluster({ ...RECIPE, sync_ms: 5000, watchdog_ms: 5000 }, { vm })),
+  ).vms;
   expect([forecast?.now.secondary.total_ms, forecast?.tuned.secondary.total_ms]).toEqual([16_900, 1000]);
 });
 
@@ -167,6 +169,13 @@ test('the risks mention the reset, and tune does not advise against SBD', () => 
   const { changes, advice } = planTuning(evidenceOf(sbdCluster(RECIPE)));
   expect(changes.slice(0, 3).map(({ risk }) => /SBD.* resets/.test(risk))).toEqual([true, true, true]);
   expect(advice).toEqual([]);
+});
+
+test('two nodes get a command for the quorum device that sbd survives', () => {
+  const { advice } = planTuning(evidenceOf(sbdCluster(RECIPE, { qdevice: false })));
+  expect(advice.find(({ refused }) => refused === 'witness')?.next_step).toMatch(
+    /device add .*sync_timeout=4000/,
+  );
 });
 
 test('Pacemaker 3.0.2 gets the new name of the property', () => {

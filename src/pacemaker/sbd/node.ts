@@ -89,7 +89,7 @@ async function findProcesses(proc: string): Promise<Process[]> {
   const found: Process[] = [];
   for (const pid of (await readdir(proc)).filter((entry) => /^\d+$/.test(entry))) {
     const folder = join(proc, pid);
-    // Unlike the command line, the name is readable while the process's memory is locked.
+    // Reading the command line of a process that hangs in the kernel can block. Reading its name cannot.
     const name = (await read(folder, 'comm'))?.trim();
     if (name === 'sbd' || name === 'pacemakerd')
       found.push({ folder, name, title: (await read(folder, 'cmdline')) ?? '' });

@@ -90,14 +90,10 @@ export function shortestWaitOf(timers: SbdTimers): number {
 export interface BrokenRule {
   readonly rule: 'trust' | 'vote' | 'survival' | 'start' | 'reset' | 'limit';
   readonly reason: string;
-  /** The node that should continue with the guest can reset itself. */
+  /** The node that should continue with the guest can reset itself, so a pair does not arm. */
   readonly resets_survivor: boolean;
   /** The fencing can end before the lost node has reset. */
   readonly ends_fencing_early: boolean;
-}
-
-export function preventsArming({ resets_survivor, ends_fencing_early }: BrokenRule): boolean {
-  return resets_survivor || ends_fencing_early;
 }
 
 /** @param prefix begins the names of the cluster properties */
