@@ -14,7 +14,7 @@ import { installRemoteShell, RSH_OPTION, withRemoteShell } from '../scenarios/op
 import { ProtectedGuest } from '../scenarios/protected-guest.js';
 
 const PAGES = {
-  tune: 'docs/witness.md',
+  tune: 'docs/reference/failover.md',
   status: 'docs/monitoring.md',
   doctor: 'docs/monitoring.md',
   top: 'docs/monitoring.md',
