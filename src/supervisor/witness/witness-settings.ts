@@ -41,7 +41,8 @@ export async function readWitnessSettings(
   const voters = votersOf(cmap, nodeNamesById(nodes));
   const count = voters.filter(({ is_node }) => is_node).length;
   const obstacle = topologyObstacle(cmap, count);
-  if (obstacle) return { problem: `${obstacle.reason}: ${obstacle.next_step}` };
+  // Under SBD, a new quorum device with the default timeouts would reset the nodes.
+  if (obstacle) return { problem: `${obstacle.reason}: ${sbd ? 'run kemari tune' : obstacle.next_step}` };
   const problem = sbd && timerProblem(cmap, sbd);
   if (problem !== undefined) return { problem };
   const needs_tie_break = canTie(cmap, count);

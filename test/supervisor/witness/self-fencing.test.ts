@@ -59,6 +59,7 @@ test.for([
 
 test.for([
   ["the device's default timeouts", DEVICE, {}, 'sync_timeout'],
+  ['two votes', nodes(2), {}, 'no third machine for a witness: run kemari tune'],
   ['a short watchdog timeout', nodes(3), { watchdog_ms: 3000 }, 'SBD_WATCHDOG_TIMEOUT'],
 ] as const)('a pair does not arm with %s', async ([, cmap, sbd, timer]) => {
   setUp(cmap, sbd);
