@@ -6,6 +6,9 @@ import { and, fencersElsewhere, fencersOf, type DoctorEvidence, type Finding } f
 const OWN_POWER =
   /^(?:fence_(?:ipmilan|ipmilanplus|idrac|drac\w*|ilo\w*|imm|redfish|rsa|rsb|cisco_ucs_imc)|external\/ipmi)$/;
 
+/** The fencer allows 1.2 times a device's timeout. With this factor, the watchdog fits in even after a hung agent. */
+const REBOOT_TIMEOUT_PER_WAIT = 6;
+
 export function sharesPower({ agent }: FencingDevice): boolean {
   return OWN_POWER.test(agent);
 }
@@ -85,12 +88,19 @@ function examineNode(
   return { verdict: 'good', says: `${and(devices)} can fence ${node}` };
 }
 
-function secondLevelRemedy(node: string, first: string, { diskless, devices }: ClusterSettings): string {
+function secondLevelRemedy(
+  node: string,
+  first: string,
+  { diskless, devices, timeouts }: ClusterSettings,
+): string {
   if (!diskless)
     return `set up SBD as in docs/sbd.md, or add a device with independent power, such as a switched PDU: pcs stonith level add 1 ${node} ${first}; pcs stonith level add 2 ${node} DEVICE`;
   const watchdog = devices.get(WATCHDOG_DEVICE);
   if (watchdog?.hosts?.has(node) === false)
     return `let the watchdog fence all nodes: pcs stonith update ${WATCHDOG_DEVICE} pcmk_host_list=`;
   const create = watchdog ? '' : `pcs stonith create ${WATCHDOG_DEVICE} fence_watchdog; `;
-  return `make the watchdog the last level: ${create}pcs stonith level add 2 ${node} ${WATCHDOG_DEVICE}`;
+  // Only the target registers the watchdog, so the first level's timeout limits the whole fencing (get_op_total_timeout).
+  const wait_ms = timeouts.wait_ms === 'auto' ? timeouts.limit_ms : timeouts.wait_ms;
+  const update = `pcs stonith update ${first} pcmk_reboot_timeout=${Math.ceil((REBOOT_TIMEOUT_PER_WAIT * wait_ms) / 1000)}`;
+  return `make the watchdog the last level: ${update}; ${create}pcs stonith level add 2 ${node} ${WATCHDOG_DEVICE}`;
 }

@@ -1,5 +1,6 @@
 // Checks the watchdog of this node and the timers of diskless SBD. Pure.
 import type { Cmap } from '../pacemaker/corosync-timers.js';
+import { reactionHazards } from '../pacemaker/fencing-hazards.js';
 import type { ConfiguredSbd, RunningSbd } from '../pacemaker/sbd/node.js';
 import { repairSteps } from '../pacemaker/sbd/repair.js';
 import { brokenRules, sbdTimersOf, type SbdTimers } from '../pacemaker/sbd/rules.js';
@@ -27,20 +28,13 @@ export function examineSbd(evidence: SbdEvidence): readonly Finding[] {
   if (!running || running.has_disks || !cmap) return [watchdog];
   const timers = sbdTimersOf(cmap, settings.timeouts, running);
   const result = examineTimers(timers, settings) ?? examineRestart(timers, running, evidence);
-  return [watchdog, { about: 'timers of SBD', ...result }, ...examineReaction(settings)];
-}
-
-/** The fencer does not notice that its target has returned (remote_op_watchdog_done). */
-function examineReaction({ diskless, resets_when_fenced }: ClusterSettings): readonly Finding[] {
-  if (!diskless || resets_when_fenced) return [];
-  return [
-    {
-      about: 'fence-reaction',
-      verdict: 'weak',
-      says: 'if a split ends before the watchdog expires, the fenced node only stops Pacemaker, and can keep running its guests',
-      remedy: 'pcs property set fence-reaction=panic',
-    },
-  ];
+  const reaction = reactionHazards(settings).map(({ reason, next_step }): Finding => ({
+    about: 'fence-reaction',
+    verdict: 'bad',
+    says: reason,
+    remedy: next_step,
+  }));
+  return [watchdog, { about: 'timers of SBD', ...result }, ...reaction];
 }
 
 function examineWatchdog({ node, running, configured }: SbdEvidence): Result {

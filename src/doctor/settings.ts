@@ -25,8 +25,6 @@ export interface ClusterSettings extends FencingSettings {
   /** Cluster nodes, excluding remote nodes. */
   readonly nodes: readonly string[];
   readonly no_quorum_policy: string | undefined;
-  /** fence-reaction resets a node that learns of its own fencing. */
-  readonly resets_when_fenced: boolean;
   /** priority-fencing-delay. */
   readonly priority_delay_ms: number;
   readonly record_pending: boolean;
@@ -51,7 +49,6 @@ export function readSettings(cib: Element): ClusterSettings {
     ),
     ...readFencingSettings(cib),
     no_quorum_policy: values.get('no-quorum-policy'),
-    resets_when_fenced: (values.get('fencing-reaction') ?? values.get('fence-reaction')) === 'panic',
     priority_delay_ms: timeOf(values.get('priority-fencing-delay')),
     record_pending: !defaults || !isNo(pairsOf(defaults).get('record-pending')),
     places_by_utilization: (values.get('placement-strategy') ?? 'default') !== 'default',

@@ -25,6 +25,11 @@ import type { Overview } from './overview.js';
 /** By resource. */
 export type Hazards = ReadonlyMap<string, readonly Hazard[]>;
 
+const NO_WATCHDOG: Hazard = {
+  reason: 'no sbd feeds a watchdog on this node: it can keep running its guests after its fencing',
+  next_step: 'kemari doctor',
+};
+
 /** A disabled VM has no hazards. Never throws: the overview reports a cluster that does not answer. */
 export async function readHazards({ cluster, vms }: Overview): Promise<Hazards> {
   const enabled = vms.filter(({ protection }) => protection.state !== 'stopped');
@@ -36,7 +41,7 @@ export async function readHazards({ cluster, vms }: Overview): Promise<Hazards> 
   ]);
   const cmap = parseCmap(map);
   const quorum = votes && quorumHazard(votes, cmap.has('quorum.device.model'));
-  const sbd = root ? await readSbdHazards(root, cmap) : [];
+  const sbd = root ? await readSbdHazards(root, cmap, process.geteuid?.() === 0) : [];
   const placement =
     root &&
     (await readAttributeHazards(
@@ -67,12 +72,16 @@ export async function readHazards({ cluster, vms }: Overview): Promise<Hazards> 
   );
 }
 
-/** The timers with which diskless SBD can reset the wrong node, or the right one too late. */
-export async function readSbdHazards(configuration: Element, cmap: Cmap): Promise<Hazard[]> {
-  const { has_watchdog, timeouts } = readFencingSettings(configuration);
-  const sbd = has_watchdog && cmap.size > 0 ? await readRunningSbd() : undefined;
-  // Only root sees the watchdog, and the timeout in effect.
-  if (!sbd?.watchdog || sbd.has_disks) return [];
+/**
+ * The faults with which diskless SBD can reset the wrong node, or the right one too late or never.
+ * @param isRoot only root sees the watchdog, and the timeout in effect
+ */
+export async function readSbdHazards(configuration: Element, cmap: Cmap, isRoot: boolean): Promise<Hazard[]> {
+  const { has_watchdog, diskless, timeouts } = readFencingSettings(configuration);
+  if (!has_watchdog || !isRoot || cmap.size === 0) return [];
+  const sbd = await readRunningSbd();
+  if (!sbd?.watchdog) return diskless ? [NO_WATCHDOG] : [];
+  if (sbd.has_disks) return [];
   const hazards = sbdHazards(sbdTimersOf(cmap, timeouts, sbd), timeouts.prefix);
   return hazards.map(({ reason, next_step }) => ({ reason, next_step }));
 }

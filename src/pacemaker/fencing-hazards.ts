@@ -1,6 +1,6 @@
 // Finds the nodes that Pacemaker could not fence. Their failure would block the failover. Pure.
 import type { ClusterStatus } from './cluster-status.js';
-import type { FencingDevice, FencingSettings } from './fencing-settings.js';
+import { WATCHDOG_DEVICE, type FencingDevice, type FencingSettings } from './fencing-settings.js';
 import type { Hazard } from './hazards.js';
 import { fencingFault, LEAVES_RUNNING } from './power-fencing.js';
 
@@ -16,8 +16,24 @@ export function fencingHazards(
     const [cause, next_step] = fault;
     return [{ reason: `${cause}: the guest cannot fail over`, next_step }];
   }
-  if (settings.diskless) return [];
+  return [...reactionHazards(settings), ...deviceHazards(settings, status, nodes)];
+}
+
+/** The fencer does not notice that its target has returned (remote_op_watchdog_done). */
+export function reactionHazards({ diskless, resets_when_fenced }: FencingSettings): Hazard[] {
+  if (!diskless || resets_when_fenced) return [];
+  return [
+    {
+      reason:
+        'if a split ends before the watchdog expires, the fenced node only stops Pacemaker, and can keep running its guests',
+      next_step: 'pcs property set fence-reaction=panic',
+    },
+  ];
+}
+
+function deviceHazards(settings: FencingSettings, status: Resources, nodes: readonly string[]): Hazard[] {
   return nodes.flatMap((node) => {
+    if (settings.watchdog_targets.has(node)) return [];
     const devices = [...settings.devices.values()].filter((device) => mayFence(device, node));
     if (devices.some((device) => !device.disabled && !hasFailed(device, status))) return [];
     const effect = `the guest can stay down if ${node} fails`;
@@ -25,7 +41,9 @@ export function fencingHazards(
     if (!device)
       return {
         reason: `no device can fence ${node}: ${effect}`,
-        next_step: `pcs stonith create fence-${node} AGENT pcmk_host_list=${node} …`,
+        next_step: settings.has_watchdog
+          ? 'kemari doctor'
+          : `pcs stonith create fence-${node} AGENT pcmk_host_list=${node} …`,
       };
     return {
       reason: `the fence device ${device.id} ${device.disabled ? 'is disabled' : 'has failed'}: ${effect}`,
@@ -37,8 +55,8 @@ export function fencingHazards(
 }
 
 /** A device that discovers its targets counts for every node. fence_kdump only waits for a crash dump. */
-function mayFence({ agent, hosts }: FencingDevice, node: string): boolean {
-  if (agent === 'fence_kdump' || LEAVES_RUNNING.test(agent)) return false;
+function mayFence({ id, agent, hosts }: FencingDevice, node: string): boolean {
+  if (id === WATCHDOG_DEVICE || agent === 'fence_kdump' || LEAVES_RUNNING.test(agent)) return false;
   return !hosts || [...hosts].some((host) => host.toLowerCase() === node.toLowerCase());
 }
 

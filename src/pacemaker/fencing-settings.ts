@@ -47,6 +47,8 @@ export interface FencingSettings {
   readonly timeouts: FencingTimeouts;
   /** The cluster relies on watchdog-only SBD. */
   readonly diskless: boolean;
+  /** fence-reaction resets a node that learns of its own fencing. */
+  readonly resets_when_fenced: boolean;
   /** The nodes for which Pacemaker waits for the watchdog if no other device fences them. */
   readonly watchdog_targets: ReadonlySet<string>;
   readonly devices: ReadonlyMap<string, FencingDevice>;
@@ -83,6 +85,7 @@ export function readFencingSettings(cib: Element): FencingSettings {
     has_watchdog,
     timeouts: { prefix: fencingPrefix(cib), wait_ms, limit_ms: timeOf(limit) || DEFAULT_LIMIT_MS },
     diskless,
+    resets_when_fenced: (values.get('fencing-reaction') ?? values.get('fence-reaction')) === 'panic',
     watchdog_targets: new Set(
       diskless ? namesOfNodes(cib).filter((node) => reachesWatchdog(cib, devices, node)) : [],
     ),

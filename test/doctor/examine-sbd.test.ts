@@ -59,7 +59,7 @@ test('a missing watchdog is bad, and softdog is weak', () => {
 
 test('a node that survives its fencing must reset', () => {
   const findings = examineSbd(evidenceWith(RECIPE, { properties: { 'fence-reaction': 'stop' } }));
-  expect(findings.at(-1)).toMatchObject({ about: 'fence-reaction', verdict: 'weak' });
+  expect(findings.at(-1)).toMatchObject({ about: 'fence-reaction', verdict: 'bad' });
 });
 
 test('the rules do not apply to SBD with a disk', () => {
@@ -142,7 +142,7 @@ test('levels that omit the watchdog leave only IPMI', () => {
   const findings = examineFencing(clusterEvidence({ devices: IPMI, levels: levels('ipmi-NODE') }));
   expect(verdicts(findings)).toEqual(['weak', 'weak']);
   expect(findings[0]?.remedy).toContain(
-    'pcs stonith create watchdog fence_watchdog; pcs stonith level add 2 n1 watchdog',
+    'pcs stonith update ipmi-n1 pcmk_reboot_timeout=180; pcs stonith create watchdog fence_watchdog; pcs stonith level add 2 n1 watchdog',
   );
 });
 

@@ -42,7 +42,19 @@ test('a usable device is no hazard, even before it has started or after it has r
   expect(reasons(PDU, { failed: ['pdu_2'] })).toBe('');
   expect(reasons(PDU + device('discovers'), { failed: ['pdu'] })).toBe('');
   expect(reasons(device('any', { pcmk_host_map: 'n2:2', pcmk_host_check: 'none' }))).toBe('');
-  expect(reasons('', { properties: { 'have-watchdog': 'true', 'stonith-watchdog-timeout': '10' } })).toBe('');
+});
+
+test('the watchdog counts only for the nodes that it fences, and only if a fenced node resets', () => {
+  const sbd = { 'have-watchdog': 'true', 'stonith-watchdog-timeout': '30' };
+  const properties = { ...sbd, 'fence-reaction': 'panic' };
+  const devices = device('ipmi', {}, {}, 'fence_ipmilan') + device('watchdog', {}, {}, 'fence_watchdog');
+  const level = (id: string) => `<fencing-level target="n1" devices="${id}"/>`;
+  const failed = ['ipmi'];
+  expect(reasons('', { properties })).toBe('');
+  expect(reasons(devices + level('ipmi') + level('watchdog'), { properties, failed })).toBe('');
+  expect(reasons(devices + level('ipmi'), { properties, failed })).toMatch(/ipmi has failed/);
+  expect(reasons('', { properties: sbd })).toMatch(/fence-reaction=panic$/);
+  expect(reasons('', { properties: { 'have-watchdog': 'true' } })).toMatch(/^no device.*kemari doctor$/);
 });
 
 test('a node that cannot be fenced is a hazard', () => {

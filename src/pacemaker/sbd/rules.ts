@@ -92,8 +92,6 @@ export interface BrokenRule {
   readonly reason: string;
   /** The node that should continue with the guest can reset itself, so a pair does not arm. */
   readonly resets_survivor: boolean;
-  /** The fencing can end before the lost node has reset. */
-  readonly ends_fencing_early: boolean;
 }
 
 /** @param prefix begins the names of the cluster properties */
@@ -109,19 +107,16 @@ export function brokenRules(timers: SbdTimers, prefix: FencingTimeouts['prefix']
       rule: 'trust',
       reason: `${sync} exceeds ${watchdog}, so sbd distrusts the quorum`,
       resets_survivor: true,
-      ends_fencing_early: true,
     },
     sync_ms < shortestSyncOf(timers) && {
       rule: 'vote',
       reason: `${sync} is shorter than the ${shortestSyncOf(timers)} ms that its vote can take, so the surviving node can lose quorum and reset`,
       resets_survivor: true,
-      ends_fencing_early: false,
     },
     watchdog_ms < shortestWatchdogOf(timers) && {
       rule: 'survival',
       reason: `${watchdog} is shorter than the ${shortestWatchdogOf(timers) / 1000} s that the cluster can need after a node failure, so the surviving node can reset`,
       resets_survivor: true,
-      ends_fencing_early: false,
     },
     // The controller exits below the watchdog timeout (pcmk__valid_sbd_timeout). pcs also refuses an equal value
     // (validate_stonith_watchdog_timeout), which the next rule covers.
@@ -130,21 +125,18 @@ export function brokenRules(timers: SbdTimers, prefix: FencingTimeouts['prefix']
         rule: 'start',
         reason: `${wait} is shorter than ${watchdog}, so Pacemaker shuts down`,
         resets_survivor: true,
-        ends_fencing_early: true,
       },
     wait_ms > 0 &&
       wait_ms < shortestWaitOf(timers) && {
         rule: 'reset',
         reason: `${wait} is shorter than the ${shortestWaitOf(timers) / 1000} s that a lost node can take to reset, so the fencing can end too early`,
         resets_survivor: false,
-        ends_fencing_early: true,
       },
     // The fencer does not extend the timeout of the whole operation (get_op_total_timeout).
     wait_ms > limit_ms && {
       rule: 'limit',
       reason: `${wait} exceeds ${prefix}-timeout (${limit_ms / 1000} s), so the fencing can time out`,
       resets_survivor: false,
-      ends_fencing_early: false,
     },
   ];
   return rules.filter((rule) => rule !== false);

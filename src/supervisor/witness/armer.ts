@@ -84,6 +84,11 @@ export class Armer {
     return this.#settings && !('problem' in this.#settings) ? this.#settings : undefined;
   }
 
+  /** See `tie-break.ts`. It can be true although the pair cannot arm. */
+  get needsTieBreak(): boolean {
+    return this.#settings?.needs_tie_break === true;
+  }
+
   /** Whether this node reaches most of the votes, so that the lost peer cannot have it fenced. */
   async reachesMajority(): Promise<boolean> {
     const [{ own, client }, { settings }] = [this.#tickets, this];

@@ -55,7 +55,7 @@ export class WitnessCoordinator {
   /** Call this on each tick and after each refresh. Never throws. */
   poke(): void {
     this.armer.poke();
-    const needsTieBreak = this.armer.settings?.needs_tie_break === true;
+    const { needsTieBreak } = this.armer;
     if (!needsTieBreak && !this.#tieBreak.isWanted) return;
     const [{ phase, is_grant_due = false }, { local }] = [this.#parts.store.model, this.#state];
     const hasOnlyCopy =

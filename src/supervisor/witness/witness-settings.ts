@@ -23,8 +23,9 @@ export interface UsableSettings {
   readonly needs_device_vote: boolean;
 }
 
-/** `problem` says why no witness can be used, and what to do. */
-export type WitnessSettings = UsableSettings | { readonly problem: string };
+/** `problem` says why no witness can be used, and what to do. An unprotected guest may still need the tie-break. */
+export type WitnessSettings =
+  UsableSettings | { readonly problem: string; readonly needs_tie_break?: boolean };
 
 /** @throws AgentError if the cluster does not answer */
 export async function readWitnessSettings(
@@ -43,9 +44,9 @@ export async function readWitnessSettings(
   const obstacle = topologyObstacle(cmap, count);
   // Under SBD, a new quorum device with the default timeouts would reset the nodes.
   if (obstacle) return { problem: `${obstacle.reason}: ${sbd ? 'run kemari tune' : obstacle.next_step}` };
-  const problem = sbd && timerProblem(cmap, sbd);
-  if (problem !== undefined) return { problem };
   const needs_tie_break = canTie(cmap, count);
+  const problem = sbd && timerProblem(cmap, sbd);
+  if (problem !== undefined) return { problem, needs_tie_break };
   const needs_device_vote = sbd !== undefined && voters.some(({ is_node }) => !is_node);
   return {
     key,

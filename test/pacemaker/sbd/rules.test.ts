@@ -33,13 +33,13 @@ test.for<[Partial<SbdTimers>, string[]]>([
   expect(namesOfBroken({ ...SOUND, ...timers })).toEqual(rules);
 });
 
-test('a hazard tells whether the survivor can reset or the fencing can end early', () => {
+test('a hazard tells whether the survivor can reset', () => {
   expect(
     sbdHazards({ ...SOUND, watchdog_ms: 7000, sync_ms: 5000, wait_ms: 14_000 }, 'fencing'),
   ).toMatchObject([
-    { rule: 'survival', resets_survivor: true, ends_fencing_early: false },
+    { rule: 'survival', resets_survivor: true },
     {
-      ...{ rule: 'reset', resets_survivor: false, ends_fencing_early: true },
+      ...{ rule: 'reset', resets_survivor: false },
       reason: expect.stringMatching(/^fencing-watchdog-timeout \(14 s\) .* 23.6 s /) as string,
       next_step: expect.stringMatching(
         /^pcs property set fencing-watchdog-timeout=25; .*TIMEOUT=8 /,

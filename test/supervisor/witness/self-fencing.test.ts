@@ -63,7 +63,12 @@ test.for([
   ['a short watchdog timeout', nodes(3), { watchdog_ms: 3000 }, 'SBD_WATCHDOG_TIMEOUT'],
 ] as const)('a pair does not arm with %s', async ([, cmap, sbd, timer]) => {
   setUp(cmap, sbd);
-  expect(await settings()).toEqual({ problem: expect.stringContaining(timer) as string });
+  expect(await settings()).toMatchObject({ problem: expect.stringContaining(timer) as string });
+});
+
+test('timers that prevent the arming leave an unprotected guest its tie-break', async () => {
+  setUp(DEVICE, {});
+  expect(await settings()).toEqual({ problem: expect.any(String) as string, needs_tie_break: true });
 });
 
 test('the supervisor searches the processes once for each start of sbd', async () => {
@@ -82,12 +87,14 @@ test.for([
   ['fitting timers', 30, {}, []],
   ['a fencing that ends early', 12, {}, [expect.stringContaining('stonith-watchdog-timeout')]],
   ['a disk', 12, { has_disks: true }, []],
-  ['a user who cannot see the watchdog', 12, { watchdog: undefined }, []],
+  ['no watchdog', 30, { watchdog: undefined }, [expect.stringContaining('no sbd feeds a watchdog')]],
+  ['no sbd', 30, undefined, [expect.stringContaining('no sbd feeds a watchdog')]],
 ] as const)('the hazards of status with %s', async ([, wait_s, sbd, reasons]) => {
   setUp(SHORT_DEVICE, sbd);
   const cib = parseCib(`<cib><crm_config><cluster_property_set>
     <nvpair name="have-watchdog" value="true"/><nvpair name="stonith-watchdog-timeout" value="${wait_s}"/>
   </cluster_property_set></crm_config></cib>`);
-  const hazards = await readSbdHazards(cib, parseCmap(node.cmap));
+  const hazards = await readSbdHazards(cib, parseCmap(node.cmap), true);
   expect(hazards.map(({ reason }) => reason)).toEqual(reasons);
+  expect(await readSbdHazards(cib, parseCmap(node.cmap), false)).toEqual([]);
 });
