@@ -1,6 +1,6 @@
 #!/bin/bash
 # Updates node_modules, dist/ or an image if its inputs have changed.
-# usage: build.sh modules|build|guest|guest-NAME|debian-13|debian-sid|debian-13-clients|debian-minimal|host-vm|host-vm-intel|host-vm-systemd|host-vm-xen|last-release|fuzz|measures
+# usage: build.sh modules|build|guest|guest-NAME|debian-13|debian-sid|debian-13-clients|debian-minimal|host-vm|host-vm-intel|host-vm-site|host-vm-systemd|host-vm-xen|last-release|fuzz|measures
 set -euo pipefail
 cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/../.."
 
@@ -36,12 +36,13 @@ debian-minimal) bash test/scenarios/first-run/build.sh ;;
 host-vm) [ -n "${KEMARI_HOST_VM:-}" ] || bash test/host-vm/build.sh ;;
 last-release) bash test/scenarios/upgrade/build-previous.sh ;;
 host-vm-intel) bash test/host-vm/intel/build.sh ;;
+host-vm-site) bash test/host-vm/site/build.sh ;;
 host-vm-systemd) bash test/host-vm/systemd/build.sh ;;
 host-vm-xen) bash test/host-vm/xen/build.sh ;;
 fuzz) bash packaging/build/fuzz.sh ;;
 measures) (cd native && cargo build --release --locked --example measure) ;;
 *)
-	echo "usage: build.sh modules|build|guest|guest-NAME|debian-13|debian-sid|debian-13-clients|debian-minimal|host-vm|host-vm-intel|host-vm-systemd|host-vm-xen|last-release|fuzz|measures" >&2
+	echo "usage: build.sh modules|build|guest|guest-NAME|debian-13|debian-sid|debian-13-clients|debian-minimal|host-vm|host-vm-intel|host-vm-site|host-vm-systemd|host-vm-xen|last-release|fuzz|measures" >&2
 	exit 2
 	;;
 esac

@@ -17,6 +17,7 @@ export type Image =
   | 'debian-sid'
   | 'host-vm'
   | 'host-vm-intel'
+  | 'host-vm-site'
   | 'host-vm-systemd'
   | 'host-vm-xen'
   | 'last-release';
@@ -570,6 +571,16 @@ export const LONG_SUITES: readonly Suite[] = [
     images: ['host-vm-systemd'],
     memory_mib: 3600,
     vitest: [scenarios('systemd')],
+  },
+  {
+    name: 'sbd',
+    description:
+      'Diskless SBD on emulated hosts with a watchdog: tune, power cuts, a hung host, splits and reboots',
+    packages: ['debootstrap', 'e2fsprogs', 'xz-utils', 'qemu-utils', 'openssh-client'],
+    images: ['host-vm-site'],
+    memory_mib: 7000,
+    vitest: [scenarios('sbd')],
+    ships_manual: true,
   },
   {
     name: 'tools',

@@ -86,6 +86,17 @@ const ENGINE_ONLY = [
   ...['kvm', 'kvm-large', 'kvm-swap', 'linux-6.1'],
 ];
 const WITH_AGENT = ALL.filter((name) => !ENGINE_ONLY.includes(name));
+const WITH_MANUAL = [
+  'default',
+  'core',
+  'operations',
+  'admin',
+  'push',
+  'life-cycle',
+  'packages',
+  'tutorial',
+  'sbd',
+];
 
 // The suite `default` lints every file.
 test.for<[string, string[]]>([
@@ -101,8 +112,8 @@ test.for<[string, string[]]>([
   ['test/scenarios/storage/start.ts', WITH_AGENT],
   ['test/runner/durations.json', []],
   ['.github/workflows/tests.yml', ['default']],
-  ['README.md', ['default', 'core', 'operations', 'admin', 'push', 'life-cycle', 'packages', 'tutorial']],
-  ['docs/plot.svg', ['default', 'core', 'operations', 'admin', 'push', 'life-cycle', 'packages', 'tutorial']],
+  ['README.md', WITH_MANUAL],
+  ['docs/plot.svg', WITH_MANUAL],
   ['test/fencing/decide.test.ts', ['default']],
   ['test/actions/stop.agent.test.ts', ['default', 'agent']],
   ['test/scenarios/upgrade/packages.test.ts', ['default', 'upgrade']],

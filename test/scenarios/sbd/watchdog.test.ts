@@ -1,0 +1,107 @@
+// Two nodes with diskless SBD, a quorum device and a witness. The tests share one site of emulated hosts.
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFailed, test } from 'vitest';
+import type { Finding } from '../../../src/doctor/finding.js';
+import { SLOWDOWN, WAIT } from '../../host-vm/site/host.js';
+import { Site } from '../../host-vm/site/site.js';
+import { assertConnectionIntact } from '../../lab/traffic/answers.js';
+import { Traffic } from '../../lab/traffic/traffic.js';
+import { capBackoff, WriteVerifier } from '../../lab/traffic/write-verifier.js';
+import { say } from '../host-vm-cluster.js';
+import { SplitBrainDetector } from '../split-brain-detector.js';
+import { SbdCluster } from './cluster.js';
+import { follow } from './manual.js';
+import { bootHosts, createGuest } from './setup.js';
+
+const HOUR_MS = 3_600_000;
+/** Each reply needs a checkpoint, which takes the only CPU from the cluster. */
+const PAUSE_S = 2;
+
+let site: Site;
+let cluster: SbdCluster;
+let failed = false;
+
+beforeAll(async () => {
+  site = await Site.create();
+  cluster = new SbdCluster(site);
+  await bootHosts(site);
+  await follow(site, 'getting-started.md', 'Create the cluster');
+  await follow(site, 'getting-started.md', 'Add the third machine');
+  await follow(site, 'sbd.md', 'Set up SBD');
+  await follow(site, 'getting-started.md', 'Create the bridge');
+  await createGuest(site);
+}, 2 * HOUR_MS);
+afterAll(() => site.down());
+beforeEach(({ skip }) => {
+  skip(failed, 'an earlier test has failed on this site');
+  onTestFailed(() => {
+    failed = true;
+  });
+});
+
+/**
+ * Runs `fault` while one client counts and another writes to the guest's disk. `fault` must leave all hosts on.
+ * Afterwards, the guest must be protected and armed, on the same connection and with every acknowledged write.
+ * @param fault gets a function that waits for new replies of the guest
+ * @param expected `spared` lists the nodes that must not restart
+ */
+async function survive(
+  expected: { readonly primary: string; readonly spared: readonly string[] },
+  fault: (answered: () => Promise<void>) => Promise<void>,
+): Promise<void> {
+  const { lab } = site;
+  const bootIds = () => Promise.all(expected.spared.map((node) => site.node(node).bootId()));
+  const boot_ids = await bootIds();
+  const cold_boots = await cluster.guest.coldBoots();
+  await capBackoff(lab);
+  const traffic = await Traffic.start(lab, { interval_us: PAUSE_S * 1e6 });
+  const writer = await WriteVerifier.open(lab, 'file', { pause_s: PAUSE_S });
+  await writer.waitForEntries(3);
+  const detector = await SplitBrainDetector.since(cluster.guest);
+  // The first reply may have left the old primary before the fault.
+  const answered = () => traffic.answered(2, WAIT.timeout_ms);
+
+  await fault(answered);
+  await Promise.all(site.machines.map((name) => site.node(name).booted()));
+  expect(await cluster.protected(expected.primary)).toMatchObject({ primary: expected.primary, armed: true });
+  await answered();
+
+  say(
+    `the longest gap took ${Math.round(traffic.answers.longestGap_ms(0, Infinity) / SLOWDOWN)} ms of the hosts' time`,
+  );
+  assertConnectionIntact(await traffic.stop());
+  // The writer gives up after a minute of real time, and a watchdog fencing takes longer.
+  await writer.closeAfterOutage();
+  await detector.check();
+  expect(await bootIds()).toEqual(boot_ids);
+  expect(await cluster.guest.coldBoots()).toBe(cold_boots);
+  const engines = await Promise.all(site.nodes.map((node) => cluster.guest.engine(node)));
+  expect(site.nodes.filter((_, index) => engines[index]?.guest === 'running')).toEqual([expected.primary]);
+}
+
+const kemari = (node: string, ...words: string[]) => site.node(node).run(['kemari', ...words]);
+
+describe('a cluster with diskless SBD', { timeout: HOUR_MS }, () => {
+  test('tune arms the pair and resets no node', async () => {
+    const { primary } = await cluster.protected();
+    await survive({ primary, spared: site.nodes }, async () => {
+      say(await kemari('n1', 'tune', '--apply'));
+    });
+    expect(JSON.parse(await kemari('n1', 'tune', '--json'))).toMatchObject({ changes: [] });
+    for (const node of site.nodes) {
+      expect(await site.node(node).run(['corosync-cmapctl', '-g', 'runtime.config.totem.token'])).toMatch(
+        /= 1000$/,
+      );
+      // pcsd takes most of a minute of each boot, and no later command needs it.
+      await site.node(node).run(['sh', '-ec', 'rm /etc/systemd/system/*.wants/pcsd*; sync']);
+    }
+  });
+
+  test('doctor finds nothing bad', async () => {
+    for (const node of site.nodes) {
+      const { stdout } = await site.exec(node, ['kemari', 'doctor', '--json']);
+      const findings = JSON.parse(stdout) as Finding[];
+      expect(findings.map(({ about }) => about).join(' ')).toMatch(/sbd|watchdog/);
+      expect(findings.filter(({ verdict }) => verdict === 'bad')).toEqual([]);
+    }
+  });
+});
