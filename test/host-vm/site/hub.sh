@@ -25,6 +25,8 @@ ip link add client type veth peer name eth0 netns client
 ip link set client master lan up
 ip -netns client address add 10.77.3.254/24 dev eth0
 ip -netns client link set eth0 up
+# The client has a real clock, and would give up during a fencing on the slow clocks of the hosts.
+ip netns exec client sh -c 'echo 255 >/proc/sys/net/ipv4/tcp_retries2'
 
 bridge monitor fdb >"$run/fdb.log" &
 touch "$run/ready"

@@ -8,8 +8,9 @@ import { Traffic } from '../../lab/traffic/traffic.js';
 import { capBackoff, WriteVerifier } from '../../lab/traffic/write-verifier.js';
 import { say } from '../host-vm-cluster.js';
 import { SplitBrainDetector } from '../split-brain-detector.js';
-import { SbdCluster } from './cluster.js';
+import { SbdCluster, type Fencing } from './cluster.js';
 import { follow } from './manual.js';
+import { Resets } from './resets.js';
 import { bootHosts, createGuest } from './setup.js';
 
 const HOUR_MS = 3_600_000;
@@ -78,6 +79,18 @@ async function survive(
   expect(site.nodes.filter((_, index) => engines[index]?.guest === 'running')).toEqual([expected.primary]);
 }
 
+/**
+ * Waits until `node` has reset itself, which must happen during its fencing. Then keeps it off until the fencing has ended.
+ * An emulated host boots much faster than a server, and would otherwise need SBD_DELAY_START.
+ */
+async function resetWithSlowFirmware(node: string, resets: Resets, fencing: Fencing): Promise<void> {
+  await resets.first();
+  await site.node(node).cutPower();
+  expect(await fencing.state()).toBe('pending');
+  expect(await fencing.result()).toBe('success');
+  await site.node(node).powerOn();
+}
+
 const kemari = (node: string, ...words: string[]) => site.node(node).run(['kemari', ...words]);
 
 describe('a cluster with diskless SBD', { timeout: HOUR_MS }, () => {
@@ -103,5 +116,33 @@ describe('a cluster with diskless SBD', { timeout: HOUR_MS }, () => {
       expect(findings.map(({ about }) => about).join(' ')).toMatch(/sbd|watchdog/);
       expect(findings.filter(({ verdict }) => verdict === 'bad')).toEqual([]);
     }
+  });
+
+  test('the watchdog resets a frozen primary before it counts as fenced', async () => {
+    const { primary, secondary } = await cluster.protected();
+    const fencing = await cluster.nextFencing(primary);
+    const resets = await Resets.of(site.node(primary));
+    await survive({ primary: secondary, spared: [secondary] }, async (answered) => {
+      await site.node(primary).freeze();
+      await Promise.all([answered(), resetWithSlowFirmware(primary, resets, fencing)]);
+    });
+    expect(await resets.list()).toEqual(['watchdog']);
+  });
+
+  test('after a lost sync link, a split resets the secondary although it has the lower node id', async () => {
+    await cluster.moveTo('n2');
+    const fencing = await cluster.nextFencing('n1');
+    const resets = await Resets.of(site.node('n1'));
+    await survive({ primary: 'n2', spared: ['n2'] }, async (answered) => {
+      await site.split('sync');
+      await answered();
+      expect(await cluster.guest.engine('n2')).toMatchObject({ state: 'solo' });
+      await site.split('ring');
+      expect(await resets.first()).not.toBe('reboot');
+      expect(await fencing.result()).toBe('success');
+      await answered();
+      await site.join();
+    });
+    expect(await resets.list()).toHaveLength(1);
   });
 });
