@@ -7,6 +7,7 @@ import { assertConnectionIntact } from '../../lab/traffic/answers.js';
 import { Traffic } from '../../lab/traffic/traffic.js';
 import { capBackoff, WriteVerifier } from '../../lab/traffic/write-verifier.js';
 import { say } from '../host-vm-cluster.js';
+import { RESOURCE } from '../protected-guest.js';
 import { SplitBrainDetector } from '../split-brain-detector.js';
 import { SbdCluster, type Fencing } from './cluster.js';
 import { follow } from './manual.js';
@@ -16,6 +17,8 @@ import { bootHosts, createGuest } from './setup.js';
 const HOUR_MS = 3_600_000;
 /** Each reply needs a checkpoint, which takes the only CPU from the cluster. */
 const PAUSE_S = 2;
+/** An exit code of `kemari fence-peer`. */
+const RUNS_WITHOUT_REPLICA = 3;
 
 let site: Site;
 let cluster: SbdCluster;
@@ -116,6 +119,26 @@ describe('a cluster with diskless SBD', { timeout: HOUR_MS }, () => {
       expect(findings.map(({ about }) => about).join(' ')).toMatch(/sbd|watchdog/);
       expect(findings.filter(({ verdict }) => verdict === 'bad')).toEqual([]);
     }
+  });
+
+  test('after a power cut, the guest answers before the fencing has ended', async () => {
+    const { primary, secondary } = await cluster.protected();
+    const fencing = await cluster.nextFencing(primary);
+    await survive({ primary: secondary, spared: [secondary] }, async (answered) => {
+      await site.node(primary).cutPower();
+      await answered();
+      expect(await fencing.state()).toBe('pending');
+      const view = await site.exec(secondary, ['kemari', 'fence-peer', RESOURCE, '--dry-run']);
+      expect(view.stdout).toContain('its last fencing, reboot, is pending');
+      expect(view.exit_code).toBe(RUNS_WITHOUT_REPLICA);
+      expect(await fencing.result()).toBe('success');
+      await site.node(primary).powerOn();
+    });
+    const history = JSON.parse(await kemari(secondary, 'history', '--json')) as { kind: string }[];
+    expect(history.findLast(({ kind }) => kind === 'failover')).toMatchObject({
+      from: primary,
+      node: secondary,
+    });
   });
 
   test('the watchdog resets a frozen primary before it counts as fenced', async () => {
