@@ -168,4 +168,20 @@ describe('a cluster with diskless SBD', { timeout: HOUR_MS }, () => {
     });
     expect(await resets.list()).toHaveLength(1);
   });
+
+  test('in a split, the node without the vote resets before it counts as fenced', async () => {
+    // The quorum device prefers the lowest node id.
+    await cluster.moveTo('n2');
+    const fencing = await cluster.nextFencing('n2');
+    const resets = await Resets.of(site.node('n2'));
+    await survive({ primary: 'n1', spared: ['n1'] }, async (answered) => {
+      await site.split('ring', 'sync');
+      expect(await resets.first()).not.toBe('reboot');
+      expect(await fencing.state()).toBe('pending');
+      expect(await fencing.result()).toBe('success');
+      await answered();
+      await site.join();
+    });
+    expect(await resets.list()).toHaveLength(1);
+  });
 });
