@@ -184,4 +184,26 @@ describe('a cluster with diskless SBD', { timeout: HOUR_MS }, () => {
     });
     expect(await resets.list()).toHaveLength(1);
   });
+
+  test('a rolling reboot resets no node', async () => {
+    const { primary, secondary } = await cluster.protected();
+    const resets = await Promise.all(site.nodes.map((node) => Resets.of(site.node(node))));
+    await survive({ primary: secondary, spared: [] }, async (answered) => {
+      // These are the steps of "Rolling upgrade" in docs/upgrading.md.
+      for (const node of [secondary, primary]) {
+        const host = site.node(node);
+        const reset = await Resets.of(host);
+        await host.run(['pcs', 'node', 'standby', node, '--wait']);
+        await host.run(['sh', '-c', 'while pidof kemari-engine >/dev/null; do sleep 1; done']);
+        // The reboot may close the connection before the command has returned.
+        await host.exec(['systemctl', 'reboot']);
+        await reset.first();
+        await host.booted();
+        await answered();
+        await site.node(cluster.guest.other(node)).run(['pcs', 'node', 'unstandby', node]);
+        await cluster.protected(cluster.guest.other(node));
+      }
+    });
+    expect(await Promise.all(resets.map((one) => one.list()))).toEqual([['reboot'], ['reboot']]);
+  });
 });
