@@ -206,4 +206,19 @@ describe('a cluster with diskless SBD', { timeout: HOUR_MS }, () => {
     });
     expect(await Promise.all(resets.map((one) => one.list()))).toEqual([['reboot'], ['reboot']]);
   });
+
+  test('drill --fence passes', async () => {
+    const { primary, secondary } = await cluster.protected();
+    const fencing = await cluster.nextFencing(primary);
+    const resets = await Resets.of(site.node(primary));
+    await survive({ primary: secondary, spared: [secondary] }, async () => {
+      const [output] = await Promise.all([
+        kemari(secondary, 'drill', RESOURCE, '--fence', '--yes'),
+        resetWithSlowFirmware(primary, resets, fencing),
+      ]);
+      say(output);
+      expect(output).toContain(`the guest kept running on ${secondary}`);
+    });
+    expect(await resets.list()).toHaveLength(1);
+  });
 });
