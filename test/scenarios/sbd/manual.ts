@@ -28,10 +28,17 @@ async function runOn(site: Site, host: string, step: Step): Promise<void> {
     throw new Error(`the manual shows other output for "${step.command}" than ${host} printed:\n${output}`);
 }
 
+/** A block without prompts is a script for one node. */
+function scriptsOf(section: string): Step[] {
+  const blocks = [...section.matchAll(/^```sh\n([^]*?)^```$/gm)];
+  return blocks.map(([, command = '']) => ({ prompt: 'n1', command, output: [] }));
+}
+
 /** Runs all commands in the section of `page` whose heading ends with `title`. */
 export async function follow(site: Site, page: string, title: string): Promise<void> {
   const sections = (await readFile(join(PROJECT, 'docs', page), 'utf8')).split(/^## /m);
-  const steps = readSteps(sections.find((section) => section.split('\n')[0]?.endsWith(title)) ?? '');
+  const section = sections.find((one) => one.split('\n')[0]?.endsWith(title)) ?? '';
+  const steps = [...readSteps(section), ...scriptsOf(section)];
   if (steps.length === 0) throw new Error(`docs/${page} has no commands under the heading "${title}"`);
   for (const step of steps)
     await Promise.all(hostsOf(site, step.prompt).map((host) => runOn(site, host, step)));

@@ -3,16 +3,21 @@ import { afterAll, beforeAll, beforeEach, describe, expect, onTestFailed, test }
 import type { Finding } from '../../../src/doctor/finding.js';
 import { SLOWDOWN, WAIT } from '../../host-vm/site/host.js';
 import { Site } from '../../host-vm/site/site.js';
+import { copyKey } from '../../lab/kemari/install.js';
+import { WITNESS_KEY } from '../../lab/kemari/witness.js';
+import { duringSlowAction } from '../../lab/slow-action.js';
 import { assertConnectionIntact } from '../../lab/traffic/answers.js';
 import { Traffic } from '../../lab/traffic/traffic.js';
 import { capBackoff, WriteVerifier } from '../../lab/traffic/write-verifier.js';
+import { waitFor } from '../../lab/wait-for.js';
 import { say } from '../host-vm-cluster.js';
 import { RESOURCE } from '../protected-guest.js';
 import { SplitBrainDetector } from '../split-brain-detector.js';
-import { SbdCluster, type Fencing } from './cluster.js';
+import { SbdCluster, SELDOM, type Fencing } from './cluster.js';
+import { addDeadControllers, unansweredRequests } from './dead-controller.js';
 import { follow } from './manual.js';
 import { Resets } from './resets.js';
-import { bootHosts, createGuest } from './setup.js';
+import { bootHosts, createGuest, removeGuest } from './setup.js';
 
 const HOUR_MS = 3_600_000;
 /** Each reply needs a checkpoint, which takes the only CPU from the cluster. */
@@ -32,7 +37,9 @@ beforeAll(async () => {
   await follow(site, 'getting-started.md', 'Add the third machine');
   await follow(site, 'sbd.md', 'Set up SBD');
   await follow(site, 'getting-started.md', 'Create the bridge');
-  await createGuest(site);
+  // `kemari adopt` would copy the key to the second node.
+  await copyKey(site.lab, WITNESS_KEY);
+  await createGuest(site, 'replicated');
 }, 2 * HOUR_MS);
 afterAll(() => site.down());
 beforeEach(({ skip }) => {
@@ -220,5 +227,69 @@ describe('a cluster with diskless SBD', { timeout: HOUR_MS }, () => {
       expect(output).toContain(`the guest kept running on ${secondary}`);
     });
     expect(await resets.list()).toHaveLength(1);
+  });
+
+  test('while Pacemaker is busy, the guest fails over and its old primary is fenced', async () => {
+    // A new DC would not wait for the action of the old one.
+    const { dc = '' } = await site.status('n1');
+    const { primary, secondary } = await cluster.moveTo(cluster.guest.other(dc));
+    const fencing = await cluster.nextFencing(primary);
+    await survive({ primary: secondary, spared: [secondary] }, async (answered) => {
+      await duringSlowAction(site.lab, secondary, async () => {
+        await site.node(primary).cutPower();
+        await answered();
+        expect(await fencing.state()).toBe('pending');
+        expect(await fencing.result()).toBe('success');
+      });
+      await site.node(secondary).run(['pcs', 'resource', 'delete', 'slow']);
+      await site.node(primary).powerOn();
+    });
+  });
+
+  test('the loss of the third machine resets no node', async () => {
+    const { primary } = await cluster.protected();
+    const votes = () => site.node(primary).run(['corosync-quorumtool', '-s']);
+    await survive({ primary, spared: site.nodes }, async (answered) => {
+      await site.node('qnetd').cutPower();
+      await waitFor('the lost vote', async () => /Total votes:\s+2\b/.test(await votes()), SELDOM);
+      // A node that sbd has given up resets within SBD_WATCHDOG_TIMEOUT.
+      await site.node(primary).run(['sleep', '20']);
+      await answered();
+      expect(await site.exec(primary, ['kemari', 'status', '--check'])).toMatchObject({ exit_code: 1 });
+      await site.node('qnetd').powerOn();
+    });
+  });
+
+  test('a guest with a shared disk writes to its journal until the watchdog has expired', async () => {
+    await removeGuest(site);
+    await createGuest(site, 'shared');
+    say(await kemari('n1', 'tune', '--apply', '--failover-journal'));
+    const { primary, secondary } = await cluster.protected();
+    const fencing = await cluster.nextFencing(primary);
+    const journal = async () => (await cluster.guest.engine(secondary)).journal?.state;
+    await survive({ primary: secondary, spared: [secondary] }, async (answered) => {
+      await site.node(primary).cutPower();
+      await answered();
+      expect(await journal()).toBe('waiting');
+      expect(await fencing.state()).toBe('pending');
+      expect(await fencing.result()).toBe('success');
+      await waitFor('the merge', async () => (await journal()) === undefined, SELDOM);
+      await site.node(primary).powerOn();
+    });
+  });
+
+  test('behind IPMI, the watchdog fences a node whose controller has no power', async () => {
+    await addDeadControllers(site);
+    await follow(site, 'sbd.md', 'SBD behind IPMI');
+    const { primary, secondary } = await cluster.protected();
+    const fencing = await cluster.nextFencing(primary);
+    await survive({ primary: secondary, spared: [secondary] }, async (answered) => {
+      await site.node(primary).cutPower();
+      await answered();
+      expect(await fencing.state()).toBe('pending');
+      expect(await fencing.result()).toBe('success');
+      await site.node(primary).powerOn();
+    });
+    expect(await unansweredRequests(site, secondary)).toBeGreaterThan(0);
   });
 });
