@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { chmod, rm, writeFile } from 'node:fs/promises';
+import { chmod, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { isAlive } from '../../src/common/process-identity.js';
@@ -23,6 +23,21 @@ test('stop kills all processes after SIGSTOP', async () => {
   expect(stopped).toMatchObject({ code: 0 });
   for (const one of [supervisor, engine, qemu]) expect(one && isAlive(one)).toBe(false);
   expect(existsSync(host.paths.run_dir)).toBe(false);
+  expect(await host.state()).toMatchObject({ sync: 'outdated' });
+});
+
+test('stop sends no request to a replica whose engine has failed a monitor', async () => {
+  const host = await Host.create({ status: inSync });
+  await host.run('start');
+  await host.awaitState('protected', 2);
+  const { engine } = await host.record();
+  const wasForcedOff = watchForcedOff(host.paths);
+  send('SIGSTOP', engine);
+  expect(await host.run('monitor')).toMatchObject({ code: 1 });
+  expect(await host.run('stop', { OCF_RESKEY_CRM_meta_timeout: '120000' })).toMatchObject({ code: 0 });
+  expect(await readFile(host.paths.log, 'utf8')).toContain('killed it so that the stop can end');
+  expect(wasForcedOff()).toBe(false);
+  expect(engine && isAlive(engine)).toBe(false);
   expect(await host.state()).toMatchObject({ sync: 'outdated' });
 });
 

@@ -10,7 +10,7 @@ import type { InstanceParts } from './instance-parts.js';
 import type { FencingCoordinator } from './fencing-coordinator.js';
 
 export async function endHungReplica(parts: InstanceParts, coordinator: FencingCoordinator): Promise<void> {
-  const { store, state } = parts;
+  const { state } = parts;
   const { seen } = state.local;
   if (seen?.state !== 'in-sync') return;
   const snapshot = await queryCluster(parts, 'constraint', { dc_ms: limits.dc_initial_ms });
@@ -19,12 +19,7 @@ export async function endHungReplica(parts: InstanceParts, coordinator: FencingC
   if (decision.kind !== 'acknowledge-outdate') return;
   // If the requester has died, the replica is the last copy, and its engine may still recover.
   await checkNodeResponds(decision.requester);
-  if (
-    !store.model.is_engine_hung ||
-    state.local.seen?.state !== 'in-sync' ||
-    store.model.operations.length > 0
-  )
-    return;
+  if (!state.hasHungReplica) return;
   // The acknowledgement enters the queue now, ahead of the stop that Pacemaker sends for this failure.
   await Promise.all([
     state.killHung('the engine hangs', `${decision.requester} can continue`),

@@ -34,6 +34,8 @@ export class Stopper {
     const { local, cleanup } = state;
     // Do not abandon a command that an earlier stop has sent.
     if (!store.isIn('stop')) local.session?.abandonCommand();
+    // The primary's output waits for this stop, and each request to a hung engine would add its timeout.
+    const killed = state.hasHungReplica ? state.killHung('the engine hangs', 'the stop can end') : undefined;
     store.begin('stop');
     local.session?.expectEnd();
     // A hung state write blocks the queue. Request the shutdown anyway, to avoid a forced power-off.
@@ -45,7 +47,7 @@ export class Stopper {
     }, limits.slow_request_ms);
     return state.queue.run(async () => {
       clearTimeout(early);
-      const isAsked = await asked;
+      const [isAsked] = await Promise.all([asked, killed]);
       const wasLost = store.model.phase === 'lost';
       store.update({ phase: 'stopping' });
       const { session } = local;
