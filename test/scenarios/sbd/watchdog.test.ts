@@ -260,8 +260,10 @@ describe('a cluster with diskless SBD', { timeout: HOUR_MS }, () => {
     });
   });
 
-  test('a guest with a shared disk writes to its journal until the watchdog has expired', async () => {
+  test('behind a dead IPMI controller, the watchdog ends the fencing and a failover journal merges', async () => {
     await removeGuest(site);
+    await addDeadControllers(site);
+    await follow(site, 'sbd.md', 'SBD behind IPMI');
     await createGuest(site, 'shared');
     say(await kemari('n1', 'tune', '--apply', '--failover-journal'));
     const { primary, secondary } = await cluster.protected();
@@ -274,20 +276,6 @@ describe('a cluster with diskless SBD', { timeout: HOUR_MS }, () => {
       expect(await fencing.state()).toBe('pending');
       expect(await fencing.result()).toBe('success');
       await waitFor('the merge', async () => (await journal()) === undefined, SELDOM);
-      await site.node(primary).powerOn();
-    });
-  });
-
-  test('behind IPMI, the watchdog fences a node whose controller has no power', async () => {
-    await addDeadControllers(site);
-    await follow(site, 'sbd.md', 'SBD behind IPMI');
-    const { primary, secondary } = await cluster.protected();
-    const fencing = await cluster.nextFencing(primary);
-    await survive({ primary: secondary, spared: [secondary] }, async (answered) => {
-      await site.node(primary).cutPower();
-      await answered();
-      expect(await fencing.state()).toBe('pending');
-      expect(await fencing.result()).toBe('success');
       await site.node(primary).powerOn();
     });
     expect(await unansweredRequests(site, secondary)).toBeGreaterThan(0);
