@@ -170,12 +170,11 @@ export class ResourceState {
     this.#setEngineHung(toAgentError(error, 'protocol').code === 'timeout');
   }
 
-  /** False during an operation, because a promote may have resumed the guest since the last status. */
   get hasHungReplica(): boolean {
     const { phase, is_engine_hung = false, operations } = this.#parts.store.model;
-    return (
-      phase === 'running' && is_engine_hung && this.local.seen?.state === 'in-sync' && operations.length === 0
-    );
+    // The guest may have resumed since the last status.
+    if (operations.length > 0 || this.earlyResume.isPending || this.local.wasPromoted) return false;
+    return phase === 'running' && is_engine_hung && this.local.seen?.state === 'in-sync';
   }
 
   #setEngineHung(is_engine_hung: boolean): void {
