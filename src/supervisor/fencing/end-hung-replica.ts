@@ -9,6 +9,13 @@ import { collectEvidence } from './collect-evidence.js';
 import type { InstanceParts } from './instance-parts.js';
 import type { FencingCoordinator } from './fencing-coordinator.js';
 
+export function hasHungReplica({ store, state }: InstanceParts): boolean {
+  const { phase, is_engine_hung = false, operations } = store.model;
+  // The guest may have resumed since the last status.
+  if (operations.length > 0 || state.earlyResume.isPending || state.local.wasPromoted) return false;
+  return phase === 'running' && is_engine_hung && state.local.seen?.state === 'in-sync';
+}
+
 export async function endHungReplica(parts: InstanceParts, coordinator: FencingCoordinator): Promise<void> {
   const { state } = parts;
   const { seen } = state.local;
@@ -19,7 +26,7 @@ export async function endHungReplica(parts: InstanceParts, coordinator: FencingC
   if (decision.kind !== 'acknowledge-outdate') return;
   // If the requester has died, the replica is the last copy, and its engine may still recover.
   await checkNodeResponds(decision.requester);
-  if (!state.hasHungReplica) return;
+  if (!hasHungReplica(parts)) return;
   // The acknowledgement enters the queue now, ahead of the stop that Pacemaker sends for this failure.
   await Promise.all([
     state.killHung('the engine hangs', `${decision.requester} can continue`),

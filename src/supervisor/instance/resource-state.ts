@@ -170,13 +170,6 @@ export class ResourceState {
     this.#setEngineHung(toAgentError(error, 'protocol').code === 'timeout');
   }
 
-  get hasHungReplica(): boolean {
-    const { phase, is_engine_hung = false, operations } = this.#parts.store.model;
-    // The guest may have resumed since the last status.
-    if (operations.length > 0 || this.earlyResume.isPending || this.local.wasPromoted) return false;
-    return phase === 'running' && is_engine_hung && this.local.seen?.state === 'in-sync';
-  }
-
   #setEngineHung(is_engine_hung: boolean): void {
     this.#parts.store.update({ is_engine_hung });
   }

@@ -2,6 +2,7 @@ import { monotonic } from '../../common/clock.js';
 import { limits } from '../../common/limits.js';
 import type { ShutdownMode } from '../../engine/power-off.js';
 import { recordForcedOff } from '../../state/forced-off.js';
+import { hasHungReplica } from '../fencing/end-hung-replica.js';
 import { awaitMerge } from '../journal/await-merge.js';
 import { requestEarlyShutdown, shutDownGuest } from './shut-down-guest.js';
 import { stopEngine } from './stop-engine.js';
@@ -35,7 +36,9 @@ export class Stopper {
     // Do not abandon a command that an earlier stop has sent.
     if (!store.isIn('stop')) local.session?.abandonCommand();
     // The primary's output waits for this stop, and each request to a hung engine would add its timeout.
-    const killed = state.hasHungReplica ? state.killHung('the engine hangs', 'the stop can end') : undefined;
+    const killed = hasHungReplica(this.#parts)
+      ? state.killHung('the engine hangs', 'the stop can end')
+      : undefined;
     store.begin('stop');
     local.session?.expectEnd();
     // A hung state write blocks the queue. Request the shutdown anyway, to avoid a forced power-off.

@@ -36,14 +36,14 @@ test.for<[string, string, Decision, (store: Store) => unknown, boolean]>([
   ['the engine has the paused guest', 'parked', REQUEST, nothing, false],
 ])('whether a hung engine is killed if %s', async ([, state, decision, duringCheck, expected]) => {
   const store = new Store();
-  store.update({ is_engine_hung: true });
+  store.update({ phase: 'running', is_engine_hung: true });
   vi.mocked(decide).mockReturnValue(decision);
   vi.mocked(checkNodeResponds).mockImplementation(async () => {
     await duringCheck(store);
   });
   const kill = vi.fn();
   const acknowledge = vi.fn();
-  const instance = { local: { seen: { state } }, killHung: kill };
+  const instance = { local: { seen: { state } }, earlyResume: {}, killHung: kill };
   await Promise.allSettled([endHungReplica({ store, state: instance } as never, { acknowledge } as never)]);
   expect(kill.mock.calls.length > 0).toBe(expected);
   expect(acknowledge.mock.calls.length > 0).toBe(expected);
@@ -55,7 +55,7 @@ test.for<[string, 'engineStatus' | 'outdate' | undefined, string[]]>([
   ['follows no acknowledgement if the state write fails', 'outdate', ['cleanup', 'engineStatus', 'stop']],
 ])('a stop that arrives during the kill %s', async ([, failingStep, expected]) => {
   const store = new Store();
-  store.update({ is_engine_hung: true });
+  store.update({ phase: 'running', is_engine_hung: true });
   vi.mocked(decide).mockReturnValue(REQUEST);
   vi.mocked(checkNodeResponds).mockResolvedValue();
   const queue = new SerialQueue();
@@ -71,6 +71,7 @@ test.for<[string, 'engineStatus' | 'outdate' | undefined, string[]]>([
   };
   const state = {
     local: { seen: { state: 'in-sync' }, session: { kill } },
+    earlyResume: {},
     queue,
     exclusively: queue.run.bind(queue),
     abandon: () => void queue.run(step('cleanup')),
