@@ -27,23 +27,40 @@ const engineRecovers = (store: Store) => {
   store.update({ is_engine_hung: false });
 };
 
-test.for<[string, string, Decision, (store: Store) => unknown, boolean]>([
+interface Instance {
+  local: { seen: { state: string }; wasPromoted: boolean };
+  earlyResume: { isPending: boolean };
+}
+const earlyResumeBegins = (_store: Store, instance: Instance) => {
+  instance.earlyResume.isPending = true;
+};
+const guestResumes = (_store: Store, instance: Instance) => {
+  instance.local.wasPromoted = true;
+};
+
+test.for<[string, string, Decision, (store: Store, instance: Instance) => unknown, boolean]>([
   ['a live primary asks', 'in-sync', REQUEST, nothing, true],
   ['no primary asks', 'in-sync', { kind: 'nothing' }, nothing, false],
   ['the primary has died', 'in-sync', REQUEST, primaryDies, false],
   ['the engine recovers', 'in-sync', REQUEST, engineRecovers, false],
   ['a promote begins', 'in-sync', REQUEST, (store) => store.begin('promote'), false],
+  ['an early resume begins', 'in-sync', REQUEST, earlyResumeBegins, false],
+  ['the guest has resumed since the last status', 'in-sync', REQUEST, guestResumes, false],
   ['the engine has the paused guest', 'parked', REQUEST, nothing, false],
 ])('whether a hung engine is killed if %s', async ([, state, decision, duringCheck, expected]) => {
   const store = new Store();
   store.update({ phase: 'running', is_engine_hung: true });
   vi.mocked(decide).mockReturnValue(decision);
-  vi.mocked(checkNodeResponds).mockImplementation(async () => {
-    await duringCheck(store);
-  });
   const kill = vi.fn();
   const acknowledge = vi.fn();
-  const instance = { local: { seen: { state } }, earlyResume: {}, killHung: kill };
+  const instance = {
+    local: { seen: { state }, wasPromoted: false },
+    earlyResume: { isPending: false },
+    killHung: kill,
+  };
+  vi.mocked(checkNodeResponds).mockImplementation(async () => {
+    await duringCheck(store, instance);
+  });
   await Promise.allSettled([endHungReplica({ store, state: instance } as never, { acknowledge } as never)]);
   expect(kill.mock.calls.length > 0).toBe(expected);
   expect(acknowledge.mock.calls.length > 0).toBe(expected);
