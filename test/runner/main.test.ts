@@ -7,7 +7,7 @@ import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
 import { commitAll } from '../fixtures/git.js';
 import { PROJECT } from '../lab/project.js';
-import { ALL_SUITES, GATE } from './release.js';
+import { ALL_SUITES, CHAOS_SEED, GATE } from './release.js';
 import { LONG_SUITES } from './suites.js';
 
 const assertionResults = [{ status: 'skipped', fullName: 'no reason' }];
@@ -174,7 +174,7 @@ test('--release runs npm test, the core tests and its long suites, and stores th
     '.json test/scenarios/faults/crash.test.ts test/scenarios/upgrade/last-release.test.ts\n',
   );
   expect(calls).not.toContain('ceph');
-  expect(calls.match(/chaos .*/g)).toEqual(['chaos --minutes 30 --seed 800 --admin']);
+  expect(calls.match(/chaos .*/g)).toEqual([`chaos --minutes 30 --seed ${CHAOS_SEED} --admin`]);
   const { stdout } = await run(['status', 'test-long', '--release', '--status']);
   expect(stdout.match(/^[a-z-]+(?= {2})/gm)?.sort()).toEqual(GATE.toSorted());
   expect(stdout).toMatch(/^chaos-admin +passed /m);
@@ -254,12 +254,12 @@ test('--all continues after a failure, and --resume repeats only the failed stag
   const { exitCode, stdout, calls } = await run(['run', 'test-long', '--all'], { HOOK });
   expect(exitCode).toBe(1);
   expect(calls).toMatch(/lint -- --skip[^]*fuzz\.mjs run\n[^]*nfs::d/);
-  expect(calls.match(/chaos --minutes 30 --seed 800 /g)).toHaveLength(6);
+  expect(calls.match(/chaos --minutes 30 --seed \d+ /g)).toHaveLength(6);
   expect(calls.match(/crash\.test\.ts/g)).toHaveLength(1);
   expect(stdout).toMatch(/^chaos-admin +failed .*\nchaos-witness +passed [^]*^wall time .*: \d+ min$/m);
   expect(stdout).toContain('3  standby: FAILED: no reply');
   const resumed = await run(['run', 'test-long', '--all', '--resume']);
-  expect(resumed.calls.match(/chaos .*/g)).toEqual(['chaos --minutes 30 --seed 800 --admin']);
+  expect(resumed.calls.match(/chaos .*/g)).toEqual([`chaos --minutes 30 --seed ${CHAOS_SEED} --admin`]);
   expect(resumed.calls).not.toContain('lint');
 });
 

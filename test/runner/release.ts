@@ -3,7 +3,7 @@ import { DEFAULT_SUITE, LONG_SUITES, type Suite } from './suites.js';
 
 const CHAOS_MINUTES = 30;
 /** A fixed seed repeats the faults of a failed run, so that its next run tests the fix. Change it for each release. */
-const CHAOS_SEED = 800;
+export const CHAOS_SEED = 900;
 
 function chaos(name: string, ...options: string[]): Suite {
   return {
