@@ -249,14 +249,18 @@ describe('a cluster with diskless SBD', { timeout: HOUR_MS }, () => {
   test('the loss of the third machine resets no node', async () => {
     const { primary } = await cluster.protected();
     const votes = () => site.node(primary).run(['corosync-quorumtool', '-s']);
+    const check = async () => (await site.exec(primary, ['kemari', 'status', '--check'])).exit_code;
     await survive({ primary, spared: site.nodes }, async (answered) => {
       await site.node('qnetd').cutPower();
       await waitFor('the lost vote', async () => /Total votes:\s+2\b/.test(await votes()), SELDOM);
       // A node that sbd has given up resets within SBD_WATCHDOG_TIMEOUT.
       await site.node(primary).run(['sleep', '20']);
       await answered();
-      expect(await site.exec(primary, ['kemari', 'status', '--check'])).toMatchObject({ exit_code: 1 });
+      expect(await check()).toBe(1);
       await site.node('qnetd').powerOn();
+      await site.node('qnetd').booted();
+      // `status --wait` waits for the arming only after a sync, and this guest has stayed protected.
+      await waitFor('the pair to arm again', async () => (await check()) === 0, SELDOM);
     });
   });
 
