@@ -119,6 +119,12 @@ fn invariants_hold_in_compare_mode() {
     assert!(tally.packets_matched > 0 && tally.follower_promotions > 0);
 }
 
+/// In this seed, the secondary fails to send a sync point just after its disks have stored an epoch.
+#[test]
+fn stored_epoch_is_reported_after_a_failed_send() {
+    run_seed(FIRST_COMPARE_SEED + 574, false).expect("the pair recovers");
+}
+
 fn assert_no_violation(seeds: Range<u64>) -> Tally {
     if seeds.end - seeds.start == 1 {
         let subscriber = tracing_subscriber::fmt().with_test_writer().finish();

@@ -105,18 +105,22 @@ impl DiskState {
         generation: u64,
         peer: &mut Peer<P>,
     ) -> Result<(), LinkError> {
+        // The disks announce each epoch only once, so record it before a send can fail.
+        self.stored_epoch = epoch.or(self.stored_epoch);
+        let has_stored = batches > 0 || epoch.is_some();
+        if has_stored {
+            // The disk replicas become consistent with the first epoch.
+            let half_copies = !disks.are_consistent();
+            (engine.shared_status).update(|status| status.half_copies = half_copies);
+        }
         while let Some((disk, point)) = disks.take_unsent_point() {
             peer.send(|encoder| {
                 encoder.control(ControlKind::SyncPoint, generation, point, &[disk]);
             })?;
         }
-        if batches == 0 && epoch.is_none() {
+        if !has_stored {
             return Ok(());
         }
-        self.stored_epoch = epoch.or(self.stored_epoch);
-        // The disk replicas become consistent with the first epoch.
-        let half_copies = !disks.are_consistent();
-        (engine.shared_status).update(|status| status.half_copies = half_copies);
         peer.send(|encoder| {
             for _ in 0..batches {
                 encoder.control(ControlKind::DiskCopied, generation, 0, &[]);
