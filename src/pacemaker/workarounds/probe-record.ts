@@ -10,6 +10,11 @@
 // 2. The controller rewrites the history from its memory when a node joins, which drops the digest again. The supervisor
 //    therefore makes Pacemaker reload the instance once. The scheduler ignores all records that precede a reload.
 //
+// On a secondary, the request for the reload also changes the digest of the recurring monitor, as a real parameter change does.
+// Otherwise, a promotion in the same transition cancels a monitor that the reload has already cancelled. The controller may
+// never confirm that, and the promotion then waits for the monitor's timeout plus cluster-delay (2.1.5).
+// A primary needs no such change, because a demotion replaces its reload.
+//
 // The supervisor does not delete the record, because that would leave a gap.
 //
 // Pacemaker versions: before 2.1.7. Later versions restart the instance too, but they undo these edits, so the
@@ -55,9 +60,18 @@ function recordXml(attributes: Iterable<readonly [string, string]>): string {
 const isPending = ({ attributes }: Element) => attributes.get('op-status') === PENDING;
 const isRecurring = ({ attributes }: Element) => attributes.get('interval') !== '0';
 const isProbe = (record: Element) => record.attributes.get('operation') === 'monitor' && !isRecurring(record);
+/** The third field of the transition key. */
+const expectedCode = ({ attributes }: Element) => attributes.get('transition-key')?.split(':')[2];
+
+/** An XPath predicate that holds while the record is unchanged. */
+const whileUnchanged = (record: Element): string =>
+  `[lrm_rsc_op[@id='${idOf(record)}' and @transition-magic='${record.attributes.get('transition-magic') ?? ''}']]`;
+
+const staleXml = (record: Element): string =>
+  recordXml(Object.entries({ id: idOf(record), 'op-digest': STALE_DIGEST }));
 
 /**
- * Each update matches only while the last operation is still the one that was read. Pure.
+ * Each update matches only while the last operation, and each record that it marks, is still the one that was read. Pure.
  * @param history the lrm_resource element of this node
  * @param isProbeRunning the probe is waiting for the supervisor, which will report a running instance
  */
@@ -68,9 +82,9 @@ export function nextProbeStep(history: Element, node: string, isProbeRunning: bo
   const [last, failure] = [lastId, failureId].map((id) => records.find((one) => idOf(one) === id));
   if (!last) return { kind: 'done' };
   const of = (name: string) => last.attributes.get(name) ?? '';
-  const path = `${historyPath(resource, node)}[lrm_rsc_op[@id='${lastId}' and @transition-magic='${of('transition-magic')}']]`;
-  const update = (xml: string) => ({
-    xpath: path,
+  const path = historyPath(resource, node) + whileUnchanged(last);
+  const update = (xml: string, monitors: readonly Element[] = []) => ({
+    xpath: path + monitors.map(whileUnchanged).join(''),
     xml: `<lrm_resource id="${resource}">${xml}</lrm_resource>`,
   });
   const digest = ['op-force-restart', RESTART_DIGEST].map((name) => [name, of(name)] as const);
@@ -78,8 +92,7 @@ export function nextProbeStep(history: Element, node: string, isProbeRunning: bo
   const hasDigest = last.attributes.has(RESTART_DIGEST);
 
   if (isPending(last)) {
-    // The third field of the transition key is the expected exit code.
-    const isUnexpected = of('transition-key').split(':')[2] === String(exitCode.not_running);
+    const isUnexpected = expectedCode(last) === String(exitCode.not_running);
     if (!isProbeRunning || !isProbe(last) || !isUnexpected || !hasDigest) return { kind: 'wait' };
     const copy = recordXml(new Map([...last.attributes, ['id', failureId]]));
     return { kind: 'prepare', ...update(failure ? digestXml : copy) };
@@ -89,12 +102,15 @@ export function nextProbeStep(history: Element, node: string, isProbeRunning: bo
   const isRunning = [exitCode.ok, exitCode.promoted].map(String).includes(of('rc-code'));
   if (!failure || !isProbe(failure) || !isProbe(last) || !isRunning || !hasDigest) return { kind: 'done' };
   // A reload replaces the last operation with a start. Only a recurring monitor then records the role.
-  const isMonitored = records.some((one) => isRecurring(one) && !isPending(one));
-  const staleXml = recordXml(Object.entries({ id: lastId, 'op-digest': STALE_DIGEST }));
-  const xml =
-    (failure.attributes.has(RESTART_DIGEST) ? '' : digestXml) +
-    (isMonitored && of('op-digest') !== STALE_DIGEST ? staleXml : '');
-  return xml === '' ? { kind: 'wait' } : { kind: 'repair', ...update(xml) };
+  const monitors = records.filter((one) => isRecurring(one) && !isPending(one));
+  const restored = failure.attributes.has(RESTART_DIGEST) ? '' : digestXml;
+  if (monitors.length === 0 || of('op-digest') === STALE_DIGEST)
+    return restored === '' ? { kind: 'wait' } : { kind: 'repair', ...update(restored) };
+  // The controller would count each change of a failed record as another failure.
+  const passed = monitors.filter((one) =>
+    [one.attributes.get('rc-code'), expectedCode(one)].every((code) => code === String(exitCode.ok)),
+  );
+  return { kind: 'repair', ...update(restored + [last, ...passed].map(staleXml).join(''), passed) };
 }
 
 /**

@@ -1,7 +1,9 @@
 // Replays the history of a refresh as the controller writes it, and asks the real scheduler what follows.
 import { execa } from 'execa';
-import { expect } from 'vitest';
-import { mendProbeRecord } from '../../../src/pacemaker/workarounds/probe-record.js';
+import { assert, expect } from 'vitest';
+import { descendants } from '../../../src/common/xml.js';
+import { idOf } from '../../../src/pacemaker/resources.js';
+import { mendProbeRecord, nextProbeStep } from '../../../src/pacemaker/workarounds/probe-record.js';
 import { CibFile, testWithPacemaker as test } from '../../fixtures/cib-file.js';
 
 const KEY = '3:9:7:982b76cf-bf32-4be4-b887-b27e0996d252';
@@ -72,6 +74,51 @@ test('a lost digest is restored, and one reload follows the first monitor', asyn
   await merge(monitor);
   expect(await mendProbeRecord('vm1', 'n1', false)).toBe('repair');
   expect(await onPrimary(cib)).toEqual(['reload-agent n1']);
+});
+
+/** Gives the secondary n2 the history after a refresh. Its monitor has the result `code`, or no record. */
+async function refreshSecondary(cib: CibFile, code?: number): Promise<void> {
+  const monitor = (await secondaryMonitor(cib))
+    .replace(/call-id="\d+"/, 'call-id="31"')
+    .replace('rc-code="0"', `rc-code="${code}"`);
+  const probes = (probe('last_failure', 0, 0) + probe('last', 0, 0, RESTART)).replaceAll('"n1"', '"n2"');
+  const history = new RegExp(`(?<=<node_state id="2"[\\s\\S]*)${HISTORY.source}`);
+  await cib.edit((xml) => xml.replace(history, `$1${probes}${code === undefined ? '' : monitor}`));
+}
+
+const secondaryMonitor = async (cib: CibFile) =>
+  /<lrm_rsc_op id="vm1_monitor_6000"[^>]*>/.exec(await cib.text())?.[0] ?? '';
+
+test('a promotion in the transition of that reload cancels no monitor', async () => {
+  const cib = await CibFile.protected();
+  await refreshSecondary(cib, 0);
+  await mendProbeRecord('vm1', 'n2', false);
+  await cib.setScore('n2', '20000');
+  expect(await cib.actions()).toEqual(['reload-agent n2', 'demote n1', 'promote n2']);
+  const { stdout } = await execa('crm_simulate', ['--simulate', '--xml-file', cib.path]);
+  expect(stdout).toMatch(/cancel=\d+ on n1/);
+  expect(stdout).not.toMatch(/cancel=\d+ on n2/);
+});
+
+test('the record of a monitor with an unexpected result is not changed', async () => {
+  const cib = await CibFile.protected();
+  await refreshSecondary(cib, 190);
+  expect(await mendProbeRecord('vm1', 'n2', false)).toBe('repair');
+  expect(await secondaryMonitor(cib)).toContain('rc-code="190"');
+  expect(await secondaryMonitor(cib)).not.toContain('kemari-reload-after-probe');
+});
+
+test('the request for the reload does not create the record of a monitor that was cancelled meanwhile', async () => {
+  const cib = await CibFile.protected();
+  await refreshSecondary(cib, 0);
+  const history = descendants(await cib.read(), 'lrm_resource').findLast((one) => idOf(one) === 'vm1');
+  assert(history);
+  const step = nextProbeStep(history, 'n2', false);
+  assert(step.kind === 'repair');
+  expect(step.xml).toContain('vm1_monitor_6000');
+  await refreshSecondary(cib);
+  await execa('cibadmin', ['--modify', '--xpath', step.xpath, '--xml-text', step.xml], { reject: false });
+  expect(await secondaryMonitor(cib)).toBe('');
 });
 
 test('the history stays untouched under a DC that would answer the edit with an election', async () => {

@@ -2,6 +2,7 @@
 // The tests share one cluster and build on each other. KEMARI_TEST_DEBIAN=trixie runs them on Pacemaker 3.0.
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Finding } from '../../../src/doctor/finding.js';
+import { moveCommand } from '../../lab/kemari/resource.js';
 import { startCluster, stopCluster } from '../../lab/node-changes.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { startTraffic } from '../hooks.js';
@@ -100,6 +101,34 @@ test('an update is a reload after a restart of Pacemaker in maintenance mode', (
     await shell('pcs resource update vm1 log_level=info; pcs property set maintenance-mode=false', secondary);
     await hasLogLevel(primary, 'info');
   }));
+
+test('a switchover in the transition of the reload after a refresh loses no action', async () => {
+  // On the DC, a cancellation always reaches the controller before the executor has answered the reload's own.
+  const { dc: secondary = '' } = await guest.lab.status('n1');
+  if ((await guest.protected()) === secondary) {
+    await shell(moveCommand('vm1', guest.other(secondary)).join(' '));
+    await guest.lab.settled(WAIT.timeout_ms);
+  }
+  expect(await guest.protected()).not.toBe(secondary);
+  const connection = await startTraffic(guest);
+  // The delay puts the constraint into the transition that reloads the secondary.
+  await shell('crm_attribute --name transition-delay --update 8s');
+  await shell(`crm_resource --refresh -r vm1 -N ${secondary}`);
+  const requestsReload = async () => (await lastOperation(secondary)).includes('kemari-reload-after-probe');
+  await waitFor('the request for the reload', requestsReload, WAIT);
+  await shell(`crm_resource --move --promoted -r vm1-clone -N ${secondary}`);
+  await shell('crm_attribute --name transition-delay --delete');
+  await guest.promotedOn(secondary, WAIT.timeout_ms);
+  await shell('pcs resource clear vm1-clone');
+  await guest.lab.settled(WAIT.timeout_ms);
+  expect(await guest.protected()).toBe(secondary);
+  const logs = await Promise.all(
+    guest.lab.nodes.map((node) => shell('cat /var/log/pacemaker/pacemaker.log', node)),
+  );
+  expect(logs.join('')).toMatch(/Reload +vm1:\d +\( *Unpromoted -> Promoted/);
+  expect(logs.join('')).not.toContain('Action lost');
+  await connection.answered(20);
+});
 
 test('a storage clone that starts on the returning node leaves the primary alone', () =>
   withoutDemotion(async (_, secondary) => {
