@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import { execa } from 'execa';
 import { AgentError, quote } from '../common/error.js';
 import { limits } from '../common/limits.js';
@@ -24,7 +25,14 @@ const NO_ATTRIBUTE: readonly (number | undefined)[] = [78, 105];
 export class NoAttributeError extends AgentError {}
 
 /**
+ * Set while a tool has started in this turn of the event loop. The start of a process blocks the loop. If the queries for
+ * many VMs started in one turn, the first ones would time out before this process has read their answers.
+ */
+let endOfTurn: Promise<void> | undefined;
+
+/**
  * Runs a cluster tool with a timeout, so that an unresponsive cluster cannot block the supervisor.
+ * @param timeout in milliseconds, or 0 for none
  * @throws AgentError missing-requirement: the tool is not installed; unavailable: it failed or timed out
  */
 export async function tool(
@@ -34,6 +42,10 @@ export async function tool(
   timeout: number = limits.cluster_tool_ms,
   cancelSignal?: AbortSignal,
 ): Promise<string> {
+  while (endOfTurn) await endOfTurn;
+  endOfTurn = setImmediate().then(() => {
+    endOfTurn = undefined;
+  });
   const ascii = args.map((arg, at) => (args[at - 1] === '--xml-text' ? toAsciiXml(arg) : arg));
   const result = await execa(name, ascii, {
     reject: false,

@@ -9,6 +9,7 @@ vi.mock('../../src/pacemaker/dc-query.js');
 vi.mock('../../src/common/clock.js', () => ({ monotonic: () => Date.now(), wallClock: () => Date.now() }));
 vi.mock('node:timers/promises', () => ({
   setTimeout: (ms: number) => new Promise((resolve) => setTimeout(resolve, ms)),
+  setImmediate: () => Promise.resolve(),
 }));
 vi.mock('node:fs/promises', async (original) => (await import('./fake-files.js')).noFiles(await original()));
 

@@ -12,7 +12,10 @@ vi.mock('../../../../src/common/clock.js', () => ({
   monotonic: () => Date.now(),
   wallClock: () => Date.now(),
 }));
-vi.mock('node:timers/promises', async () => ({ setTimeout: (await import('./process.js')).sleep }));
+vi.mock('node:timers/promises', async () => ({
+  setTimeout: (await import('./process.js')).sleep,
+  setImmediate: () => Promise.resolve(),
+}));
 vi.mock('node:fs/promises', async (original) =>
   (await import('../../fake-files.js')).noFiles(await original()),
 );
