@@ -191,7 +191,7 @@ export class DrillRun {
   async #pendingRecovery(before: FailureRecords): Promise<Pending> {
     const { resource, fence, target, vms } = this.#plan;
     await this.#observe();
-    const overview = await readOverview(this.#options.env);
+    const overview = await readOverview(this.#options.env, vms.length === 1 ? resource : undefined);
     const affected = overview.vms.filter((one) => vms.some((vm) => vm.resource === one.resource));
     const nodes = affected.find((vm) => vm.resource === resource)?.protection.nodes;
     const killed = nodes?.find(({ node }) => node === target);
