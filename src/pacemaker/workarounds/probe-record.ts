@@ -11,9 +11,9 @@
 //    therefore makes Pacemaker reload the instance once. The scheduler ignores all records that precede a reload.
 //
 // On a secondary, the request for the reload also changes the digest of the recurring monitor, as a real parameter change does.
-// Otherwise, a promotion in the same transition cancels a monitor that the reload has already cancelled. The controller may
-// never confirm that, and the promotion then waits for the monitor's timeout plus cluster-delay (2.1.5).
-// A primary needs no such change, because a demotion replaces its reload.
+// Otherwise, a promotion in the same transition cancels a monitor that the reload has already cancelled. The controller on the DC
+// does not confirm the second cancellation (2.1.5). The promotion then waits for the monitor's timeout plus cluster-delay.
+// A primary needs no such change, because the scheduler omits the reload when it demotes the instance.
 //
 // The supervisor does not delete the record, because that would leave a gap.
 //
@@ -71,7 +71,7 @@ const staleXml = (record: Element): string =>
   recordXml(Object.entries({ id: idOf(record), 'op-digest': STALE_DIGEST }));
 
 /**
- * Each update matches only while the last operation, and each record that it marks, is still the one that was read. Pure.
+ * An update matches only while the last operation and the marked records are unchanged. Pure.
  * @param history the lrm_resource element of this node
  * @param isProbeRunning the probe is waiting for the supervisor, which will report a running instance
  */
