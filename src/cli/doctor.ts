@@ -1,4 +1,5 @@
 import { availableParallelism } from 'node:os';
+import { memoize } from '../common/memoize.js';
 import { attributeName } from '../common/node-attributes.js';
 import { logRoot, type Environment } from '../common/paths.js';
 import { printable } from '../common/printable.js';
@@ -30,6 +31,7 @@ import { quorumVotes } from '../pacemaker/quorum-votes.js';
 import { readConfiguredSbd, readRunningSbd } from '../pacemaker/sbd/node.js';
 import {
   cib,
+  cibNodes,
   clusterStatus,
   corosyncMap,
   fencersOf,
@@ -128,13 +130,14 @@ async function collectEvidence(
   env: Environment,
 ): Promise<{ cluster: DoctorEvidence; host: HostEvidence | undefined; clocks: ClockEvidence[] }> {
   const settings = readSettings(configuration);
+  const readNodes = memoize(cibNodes);
   const [status, corosync, votes, records, fencers, sync] = await Promise.all([
     clusterStatus(),
     corosyncMap().then(readCorosync, () => undefined),
     quorumVotes(),
     fencingRecords(),
     Promise.all(settings.nodes.map(async (node) => [node, await fencersOf(node)] as const)),
-    Promise.all(settings.vms.map(syncAddressesOf)),
+    Promise.all(settings.vms.map((vm) => syncAddressesOf(vm, readNodes))),
   ]);
   const overview = await explainAbsence(await readOverview(env, undefined, status));
   const rules = await readAttributeHazards(

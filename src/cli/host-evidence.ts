@@ -4,6 +4,7 @@ import { runningInstanceReport } from '../actions/sync-reports.js';
 import { bounded } from '../common/bounded.js';
 import { messageOf, toAgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
+import { memoize } from '../common/memoize.js';
 import { pathsOf } from '../common/paths.js';
 import { qemuOf } from '../config/engine-spec.js';
 import { linuxBridgesOf, missingForPorts } from '../config/port-support.js';
@@ -11,7 +12,7 @@ import { readVm } from '../config/read-config.js';
 import { replicatedDisks } from '../config/replicated-disks.js';
 import { checkFiles } from '../config/requirements.js';
 import { checkSecrets, isExposed } from '../config/secrets.js';
-import { addressesOf } from '../config/sync-addresses.js';
+import { addressesOf, type NodeReader } from '../config/sync-addresses.js';
 import { checkSyncKey } from '../config/sync-key.js';
 import { checkSwtpm } from '../config/tpm-file.js';
 import { receivePeakMib, type HostEvidence, type HostVm } from '../doctor/examine-host.js';
@@ -19,7 +20,7 @@ import type { VmSettings } from '../doctor/settings.js';
 import { bootsFromLegacyVirtio } from '../domain/devices/bios-boot.js';
 import type { EngineStatus } from '../engine/messages.js';
 import { swtpmProfileRemedy } from '../host/apparmor.js';
-import { findFirewallBlocks } from '../host/forwarding/probe.js';
+import { findFirewallBlocks, firewallReader } from '../host/forwarding/probe.js';
 import { listBridges } from '../host/links.js';
 import { findDefinedDomain } from '../host/libvirt.js';
 import { lacksAddress } from '../host/local-address.js';
@@ -46,12 +47,13 @@ export interface VmAddresses {
   readonly config_error?: string;
 }
 
-export async function syncAddressesOf(vm: VmSettings): Promise<VmAddresses> {
+export async function syncAddressesOf(vm: VmSettings, readNodes?: NodeReader): Promise<VmAddresses> {
   try {
     const values = readParameters(vm.environment);
     const { addresses, corosync_link } = await addressesOf(
       values,
       (await runningInstanceReport(vm.id))?.link,
+      readNodes,
     );
     return {
       vm,
@@ -63,6 +65,13 @@ export async function syncAddressesOf(vm: VmSettings): Promise<VmAddresses> {
     const isInvalid = code === 'bad-parameter' || code === 'bad-config';
     return { vm, addresses: new Map(), ...(isInvalid && { config_error: message }) };
   }
+}
+
+/** Probes whose answers all VMs share. Each runs once. */
+interface SharedProbes {
+  readonly firewall: ReturnType<typeof firewallReader>;
+  readonly isDeprecated: typeof isMachineDeprecated;
+  readonly refusesLegacy: typeof refusesLegacyVirtio;
 }
 
 export async function collectHostEvidence(
@@ -84,6 +93,11 @@ export async function collectHostEvidence(
     if (await lacksAddress(address)) missing_addresses.push(address);
   const keys = new Set(here.flatMap(({ vm }) => keyOf(vm) ?? []));
   const keyProblem = (path: string) => checkSyncKey(path).then(() => null, messageOf);
+  const shared: SharedProbes = {
+    firewall: firewallReader(),
+    isDeprecated: memoize(isMachineDeprecated),
+    refusesLegacy: memoize(refusesLegacyVirtio),
+  };
   return {
     node,
     kvm_problem: engines.some(({ accel }) => accel === 'kvm') ? null : await kvmProblem(),
@@ -103,7 +117,7 @@ export async function collectHostEvidence(
         .map(async ([address, peer]) => ({ peer, address, ...(await measureLink(address)) })),
     ),
     vms: [
-      ...(await Promise.all(here.map(({ vm }) => inspect(vm, engineOf(vm))))),
+      ...(await Promise.all(here.map(({ vm }) => inspect(vm, engineOf(vm), shared)))),
       ...all.flatMap(({ vm, config_error }) =>
         config_error === undefined || isDisabled(vm) ? [] : [unusable(vm.id, engineOf(vm), config_error)],
       ),
@@ -116,7 +130,11 @@ function keyOf({ environment }: VmSettings): string | undefined {
   return transport === 'tls' ? key : undefined;
 }
 
-async function inspect({ id, environment }: VmSettings, engine: EngineStatus | undefined): Promise<HostVm> {
+async function inspect(
+  { id, environment }: VmSettings,
+  engine: EngineStatus | undefined,
+  shared: SharedProbes,
+): Promise<HostVm> {
   const is_running = engine !== undefined;
   try {
     const values = readParameters(environment);
@@ -147,10 +165,12 @@ async function inspect({ id, environment }: VmSettings, engine: EngineStatus | u
         ? undefined
         : { emulator: qemuOf(vm), wants_kvm: vm.accel === 'auto', config: values.config },
       bridges: linuxBridgesOf(vm),
-      firewall_blocks: (await findFirewallBlocks(vm.interfaces, ['ip', 'ip6'])).flatMap((one) => one ?? []),
+      firewall_blocks: (await findFirewallBlocks(vm.interfaces, ['ip', 'ip6'], shared.firewall)).flatMap(
+        (one) => one ?? [],
+      ),
       port_problems: await missingForPorts(vm, hostProbes()),
-      deprecated_machine: (await isMachineDeprecated(qemuOf(vm), vm.machine)) ? vm.machine : undefined,
-      is_unbootable: bootsFromLegacyVirtio(vm) && (await refusesLegacyVirtio(qemuOf(vm), vm.machine)),
+      deprecated_machine: (await shared.isDeprecated(qemuOf(vm), vm.machine)) ? vm.machine : undefined,
+      is_unbootable: bootsFromLegacyVirtio(vm) && (await shared.refusesLegacy(qemuOf(vm), vm.machine)),
       tpm: vm.tpm && {
         problem: await checkSwtpm().then(() => null, messageOf),
         apparmor_remedy: await swtpmProfileRemedy(),

@@ -1,6 +1,7 @@
 // Finds out whether the host's firewall drops the frames that cross a guest's bridge. With br_netfilter, which Docker
 // loads, bridged IP packets pass the forward chains as if the host routed them from the bridge to the bridge.
 import { readFile } from 'node:fs/promises';
+import { memoize } from '../../common/memoize.js';
 import type { NetworkInterface } from '../../domain/vm.js';
 import { runPiped } from '../piped-tool.js';
 import { readIptables } from './iptables.js';
@@ -22,21 +23,21 @@ type Run = (program: string, ...args: string[]) => Promise<string>;
 
 const read = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '');
 
+/** Runs each firewall tool once, and keeps its output. */
+export function firewallReader(): Run {
+  return memoize((program: string, ...args: string[]) => runPiped(program, args, '').catch(() => ''));
+}
+
 /**
  * Returns the worst block of each interface. A tool that is missing or fails counts as one without rules. Never throws.
  * @param versions the IP versions to check. A block of IPv6 alone is never certain
+ * @param run lets several calls share one reading of the rules
  */
 export function findFirewallBlocks(
   interfaces: readonly Nic[],
   versions: readonly Version[],
+  run: Run = firewallReader(),
 ): Promise<(FirewallBlock | undefined)[]> {
-  const outputs = new Map<string, Promise<string>>();
-  const run: Run = (program, ...args) => {
-    const line = [program, ...args].join(' ');
-    const output = outputs.get(line) ?? runPiped(program, args, '').catch(() => '');
-    outputs.set(line, output);
-    return output;
-  };
   const check = async ({ bridge, port }: Nic): Promise<FirewallBlock | undefined> => {
     if (bridge === undefined || port?.openvswitch) return undefined;
     const blocks = (await forwardChains(bridge, versions, run)).flatMap((chain) => {
