@@ -186,7 +186,8 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
       if (args.includes('--density')) {
         // Twenty small guests, each with two instances. A quick run has four, unless it names other parts.
         const memory_mib = args.includes('--quick') && !args.includes('--only') ? 4600 : 13_000;
-        return withGuests([...CLUSTER, ...QUORUM_DEVICE, ...libvirt], ['build', 'last-release'], memory_mib);
+        const packages = [...CLUSTER, ...QUORUM_DEVICE, ...libvirt, 'openssh-client', 'openssh-server'];
+        return withGuests(packages, ['build', 'last-release'], memory_mib);
       }
       if (args.includes('--outage')) {
         return args.includes('3.0')

@@ -7,6 +7,10 @@ import { withTunedPair, type TunedFleet } from './tuned-fleet.js';
 
 /** The number of VMs that a host must carry. */
 export const FULL_HOST_GUESTS = 20;
+export const RARE_MONITORS = [
+  ...['op', 'monitor', 'interval=60s', 'role=Promoted', 'timeout=20s', 'on-fail=demote'],
+  ...['monitor', 'interval=61s', 'role=Unpromoted', 'timeout=20s'],
+];
 
 /** Adds guests, and tunes the cluster for them. The switchovers come first, while the timers may still be long. */
 export async function growAndTune(fleet: TunedFleet, count: number): Promise<void> {
@@ -17,10 +21,7 @@ export async function growAndTune(fleet: TunedFleet, count: number): Promise<voi
 
 /** Both nodes and the client share this machine's cores, so a full host gets rarer monitors and requests. */
 export async function fillHost(fleet: TunedFleet): Promise<void> {
-  fleet.operations = [
-    ...['op', 'monitor', 'interval=60s', 'role=Promoted', 'timeout=20s', 'on-fail=demote'],
-    ...['monitor', 'interval=61s', 'role=Unpromoted', 'timeout=20s'],
-  ];
+  fleet.operations = RARE_MONITORS;
   fleet.request_interval_us = 500_000;
   await growAndTune(fleet, FULL_HOST_GUESTS);
 }

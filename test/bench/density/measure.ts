@@ -2,6 +2,7 @@
 import type { ClusterBenchmark } from '../cluster/measure.js';
 import type { Results } from '../report/results.js';
 import type { Settings } from '../settings.js';
+import { measureCommands, TENFOLD_RECORDS, TWENTY_VMS } from './commands.js';
 import { MANY_GUESTS, withFleet } from './fleet.js';
 import { compareTenWithOne, measureTwenty } from './gaps.js';
 import { measureGrowth } from './growth.js';
@@ -45,6 +46,16 @@ const SLOW: readonly ClusterBenchmark[] = [
   { name: 'density-4', title: 'one VM and ten VMs on four nodes', run: measureGrowth },
   { name: 'density-resync', title: 'concurrent initial syncs on a slow link', run: measureResync },
   { name: 'density-cib', title: 'CPU time of a supervisor with a large CIB', run: measureLargeCib },
+  {
+    name: 'density-commands-records',
+    title: 'each command with ten times the history and backups',
+    run: (...args) => measureCommands(TENFOLD_RECORDS, ...args),
+  },
+  {
+    name: 'density-commands-twenty',
+    title: 'each command with twenty VMs',
+    run: (...args) => measureCommands(TWENTY_VMS, ...args),
+  },
 ];
 
 export const DENSITY: readonly ClusterBenchmark[] = [

@@ -9,6 +9,7 @@ import type { Lab } from '../../lab/lab.js';
 import { startPcsd } from '../../lab/pcsd.js';
 import { hasVote } from '../../lab/qnetd.js';
 import { loadThresholdApplied } from '../../lab/throttle.js';
+import { Traffic } from '../../lab/traffic/traffic.js';
 import { VERIFIER_DISK_SIZE } from '../../lab/traffic/write-verifier.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { ProtectedGuest } from '../../scenarios/protected-guest.js';
@@ -32,6 +33,34 @@ export class TunedFleet extends Fleet {
     await writeDomain(lab, resource, domainXml(await smallGuestWithDisk(lab, number)));
     const command = createCommand(resource, { disk_mode: 'replicated', ...parameters });
     await this.run(command.toSpliced(command.indexOf('promotable'), 0, ...this.operations));
+  }
+
+  /**
+   * Adds guests beside the primary of the first one. They start one at a time.
+   * They are tuned before they start, because each change of the
+   * configuration occupies all running supervisors.
+   */
+  async growTunedTo(count: number): Promise<void> {
+    const { lab, guests, operations } = this;
+    const [first] = await this.ready();
+    if (!first) throw new Error('the cluster has no VM');
+    const numbers = Array.from({ length: count - guests.length }, (_, index) => guests.length + index + 1);
+    // Tune needs this operation, and Kemari adds it only at the first start.
+    this.operations = [...operations, 'op', 'promote', 'timeout=60s', 'on-fail=demote', '--disabled'];
+    for (const number of numbers) await this.createResource(number, {});
+    this.operations = operations;
+    const added = numbers.map((number) => new ProtectedGuest(lab, number));
+    const prefer = ({ resource }: ProtectedGuest): string =>
+      `<rsc_location id="prefer-${resource}" rsc="${resource}-clone" role="Promoted" node="${first.primary}" score="100"/>`;
+    await this.constrain(added.map(prefer).join(''));
+    await this.tune();
+    for (const guest of added) {
+      await this.run(['pcs', 'resource', 'enable', `${guest.resource}-clone`]);
+      guests.push(guest);
+      await this.protected('n1');
+      await Traffic.guestIsUp(lab, guest.address);
+    }
+    await this.switchOver((await this.ready()).filter(({ primary }) => primary !== first.primary));
   }
 
   /** Runs `kemari tune --apply`, and appends its output to tune.log. */

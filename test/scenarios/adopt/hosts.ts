@@ -7,27 +7,18 @@ import { openShell } from '../../lab/kemari/shell-session.js';
 import type { Lab } from '../../lab/lab.js';
 import { startLibvirtd } from '../../lab/libvirt.js';
 import type { ExecResult } from '../../lab/place.js';
+import { startSshd } from '../../lab/sshd.js';
 import { ProtectedGuest, RESOURCE, type HostOptions } from '../protected-guest.js';
 
 const COMMAND = { timeout_ms: 600_000 };
-const KEY = '/srv/id_ed25519';
-
-/** The nodes share /root with the machine that runs the test, so root gets another home. */
-const START_SSHD = String.raw`sed -i -E 's#^(root(:[^:]*){4}):[^:]*#\1:/var/home#' /etc/passwd
-install -d -m 700 /var/home /var/home/.ssh
-install -m 600 ${KEY} /var/home/.ssh/
-install -m 600 ${KEY}.pub /var/home/.ssh/authorized_keys
-printf '%s\n' 'StrictHostKeyChecking accept-new' 'BatchMode yes' 'LogLevel ERROR' >/var/home/.ssh/config
-mkdir -p /run/sshd
-/usr/sbin/sshd -f /dev/null -h ${KEY} -o PasswordAuthentication=no`;
 
 /** The nodes have no sync key yet. */
 export async function startHosts(options: HostOptions = {}): Promise<ProtectedGuest> {
   const guest = await ProtectedGuest.hosts({ token_ms: 3000, ...options });
   const { lab } = guest;
-  await lab.node('n1').run(['ssh-keygen', '-q', '-t', 'ed25519', '-N', '', '-f', KEY]);
+  await startSshd(lab);
   for (const node of lab.nodes) {
-    await lab.node(node).run(['bash', '-ec', `rm ${SYNC_KEY}\n${START_SSHD}`]);
+    await lab.node(node).run(['rm', SYNC_KEY]);
     await startLibvirtd(lab.node(node));
   }
   return guest;
