@@ -247,19 +247,34 @@ async function bundlePower(program: string): Promise<void> {
   });
 }
 
+/** The variables that the supervisors and the engines inherit from Pacemaker, one on each line. */
+function pacemakerEnvironment({ corrupts_ram, kvm_strategy }: LabSettings): string {
+  const scrubRate = corrupts_ram ? undefined : process.env['KEMARI_SCRUB_RATE'];
+  return [
+    scrubRate ? `KEMARI_SCRUB_RATE=${scrubRate}\n` : '',
+    kvm_strategy ? 'KEMARI_TRACKER_STRATEGY=kvm\n' : '',
+  ].join('');
+}
+
 async function writeFiles(settings: LabSettings, run: string): Promise<void> {
   const hosts = machineNames(settings).map((name, index) => `${nodeAddress('ring', index + 1)} ${name}\n`);
   const lab = {
     settings,
     boot: join(PROJECT, 'test/lab/node/boot.sh'),
-    files: ['corosync.conf', 'authkey', 'hosts', 'scrub-rate', ...(settings.own_clocks ? [WALL_CLOCK] : [])],
+    files: [
+      'corosync.conf',
+      'authkey',
+      'hosts',
+      'pacemaker.env',
+      ...(settings.own_clocks ? [WALL_CLOCK] : []),
+    ],
   };
   const wallClock = ['-o', join(run, WALL_CLOCK), join(PROJECT, 'test/lab/node/wall-clock.c')];
   await Promise.all([
     settings.own_clocks && execa('gcc', ['-std=gnu11', '-O2', '-shared', '-fPIC', ...wallClock]),
     writeFile(join(run, 'lab.json'), JSON.stringify(lab)),
     writeFile(join(run, 'corosync.conf'), corosyncConf(settings, new Inventory(settings))),
-    writeFile(join(run, 'scrub-rate'), settings.corrupts_ram ? '' : (process.env['KEMARI_SCRUB_RATE'] ?? '')),
+    writeFile(join(run, 'pacemaker.env'), pacemakerEnvironment(settings)),
     writeFile(join(run, 'authkey'), randomBytes(256), { mode: 0o400 }),
     writeFile(join(run, 'hosts'), `127.0.0.1 localhost\n${hosts.join('')}`),
   ]);

@@ -31,6 +31,8 @@ export interface LabSettings {
   readonly boot_delay_ms: number;
   /** The test plants wrong pages. The scrub then has its default rate, and a mismatch is no failure. */
   readonly corrupts_ram: boolean;
+  /** The engines use KVM's tracker strategy, even under TCG. */
+  readonly kvm_strategy: boolean;
   /** Gives each host an adjustable wall clock. */
   readonly own_clocks: boolean;
   /** Puts each of Kemari's directories on a small file system, so that a test can fill it. */
@@ -64,6 +66,7 @@ export interface LabOptions {
    */
   consensus_ms?: number;
   corrupts_ram?: boolean;
+  kvm_strategy?: boolean;
   own_clocks?: boolean;
   small_directories?: boolean;
   volatile_disks?: FileSystem;
@@ -94,6 +97,7 @@ export function labSettings(given: LabOptions = {}): LabSettings {
     ...{ nodes, spare_nodes, own_clocks, debian, xen, qdevice, qdevice_timeout_ms, fence_duration_s },
     ...{ default_timers, token_ms, token_coefficient_ms, consensus_ms, boot_delay_ms },
     corrupts_ram: options.corrupts_ram ?? false,
+    kvm_strategy: options.kvm_strategy ?? false,
     small_directories: options.small_directories ?? false,
     volatile_disks: options.volatile_disks,
     rings: links === 2 ? ['ring', 'ring1'] : ['ring'],

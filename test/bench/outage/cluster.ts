@@ -11,14 +11,18 @@ import { assertConnectionIntact, type Answer } from '../../lab/traffic/answers.j
 import { Traffic } from '../../lab/traffic/traffic.js';
 import { WriteVerifier, capBackoff } from '../../lab/traffic/write-verifier.js';
 import { waitFor } from '../../lab/wait-for.js';
-import { ProtectedGuest, type DiskMode } from '../../scenarios/protected-guest.js';
+import { ProtectedGuest } from '../../scenarios/protected-guest.js';
 import { REAL_SITE, TunedFleet, WAIT } from '../density/tuned-fleet.js';
+import { createLargeGuest, scatterWrites } from './large-guest.js';
 
 /** A resource that is no VM. It requires fencing, as resources do by default. */
 export const OTHER = 'other';
 /** The pause between requests, which adds to each gap. The further guests get fewer requests, to save CPU time. */
 const INTERVAL_US = { first: 10_000, further: 100_000 };
 const WRITE_PAUSE_S = 0.2;
+
+/** Small guests with replicated disks, one large guest with such a disk, or one database guest with a shared disk. */
+export type GuestKind = 'small' | 'large' | 'shared';
 
 /** A connection whose gaps are measured. */
 interface Client {
@@ -28,33 +32,36 @@ interface Client {
 }
 
 export class OutageCluster extends TunedFleet {
-  /** Selects small guests with replicated disks, or one database guest with a shared disk. */
-  readonly disk: DiskMode;
+  readonly kind: GuestKind;
   /** The directory that `keepLogs` fills. */
   readonly logs: string;
   /** One connection to each guest. It stays open through all rounds. */
   readonly clients: Client[] = [];
   readonly #traffics: Traffic[] = [];
 
-  private constructor(lab: Lab, name: string, disk: DiskMode) {
+  private constructor(lab: Lab, name: string, kind: GuestKind) {
     super(lab);
-    this.disk = disk;
+    this.kind = kind;
     this.logs = join(PROJECT, 'cache/bench/logs', name);
   }
 
   /** Runs `work` on a new cluster with one guest. Then checks that no reply and no write was lost. */
   static async with(
     name: string,
-    { disk, ...options }: LabOptions & { readonly disk: DiskMode },
+    { kind, ...options }: LabOptions & { readonly kind: GuestKind },
     work: (cluster: OutageCluster) => Promise<void>,
   ): Promise<void> {
-    const { lab } = await ProtectedGuest.hosts({ ...options, ...REAL_SITE });
-    const cluster = new OutageCluster(lab, name, disk);
+    const { lab } = await ProtectedGuest.hosts({ ...options, ...REAL_SITE, kvm_strategy: kind === 'large' });
+    const cluster = new OutageCluster(lab, name, kind);
     try {
       await rm(cluster.logs, { recursive: true, force: true });
       await setUpWitnesses(lab);
       await cluster.run(['pcs', 'resource', 'create', OTHER, 'ocf:pacemaker:Dummy']);
-      const verify = await (disk === 'shared' ? cluster.#startDatabase() : cluster.#startSmallGuest());
+      const verify = await {
+        small: () => cluster.#startClients(),
+        large: () => cluster.#startLargeGuest(),
+        shared: () => cluster.#startDatabase(),
+      }[kind]();
       await work(cluster);
       await verify();
     } catch (error) {
@@ -64,8 +71,8 @@ export class OutageCluster extends TunedFleet {
     }
   }
 
-  /** Returns the check that ends the run. */
-  async #startSmallGuest(): Promise<() => Promise<void>> {
+  /** Creates a small guest if the cluster has no guest. Returns the check that ends the run. */
+  async #startClients(): Promise<() => Promise<void>> {
     await this.growTo(1);
     const writer = await WriteVerifier.open(this.lab, 'file', { pause_s: WRITE_PAUSE_S });
     return async () => {
@@ -74,7 +81,19 @@ export class OutageCluster extends TunedFleet {
     };
   }
 
-  /** Like `#startSmallGuest`. Each answer of this guest is a commit of PostgreSQL. */
+  /** Like `#startClients`. */
+  async #startLargeGuest(): Promise<() => Promise<void>> {
+    const guest = await createLargeGuest(this.lab);
+    this.guests.push(guest);
+    const checkRam = await scatterWrites(guest);
+    const checkClients = await this.#startClients();
+    return async () => {
+      await checkClients();
+      await checkRam();
+    };
+  }
+
+  /** Like `#startClients`. Each answer of this guest is a commit of PostgreSQL. */
   async #startDatabase(): Promise<() => Promise<void>> {
     const guest = new ProtectedGuest(this.lab);
     await guest.createWithDatabases('shared');

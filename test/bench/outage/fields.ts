@@ -5,6 +5,7 @@ import type { Field } from '../report/fields.js';
 const TARGETS = [
   ['secondary', 'outage-secondary', 'the secondary fails, witness only', 0.08],
   ['primary', 'outage-primary', "the primary fails, tune's defaults", 0.2],
+  ['large', 'outage-large', 'the primary fails, a q35 guest that uses 4 GiB', 0.2],
   ['shared', 'outage-shared', 'the primary fails, commits on a shared disk', 0.2],
   ['sync_link', 'outage-sync-link', "the sync link fails, tune's defaults", 0.1],
   ['fast', 'outage-fast', 'the primary fails, --token 300', 0.1],

@@ -44,7 +44,7 @@ export async function cutPower(cluster: OutageCluster, victim: string, is_busy =
   );
   const answered = () => Promise.all(clients.map((client) => client.answered(REPLIES_AFTER_FENCING)));
   await answered();
-  if (cluster.disk === 'shared') {
+  if (cluster.kind === 'shared') {
     const isMerged = () =>
       !survivors.some((node) => guests.some(({ resource }) => hasJournal(lab, node, resource)));
     await waitFor('the merge of the failover journal', isMerged, { ...WAIT, interval_ms: 100 });

@@ -1,7 +1,6 @@
 // npm run bench -- --outage: measures the gap after a power failure or a hang, before and after `kemari tune --apply`.
 import type { Reporter } from '../../demo/reporter.js';
 import type { LabOptions } from '../../lab/settings.js';
-import type { DiskMode } from '../../scenarios/protected-guest.js';
 import type { Arguments } from '../arguments.js';
 import { spin } from '../cluster/measure.js';
 import { MANY_GUESTS, type Placement } from '../density/fleet.js';
@@ -9,7 +8,7 @@ import { Results } from '../report/results.js';
 import type { Run } from '../run.js';
 import { messagesOf } from '../runner.js';
 import type { Settings } from '../settings.js';
-import { OutageCluster } from './cluster.js';
+import { OutageCluster, type GuestKind } from './cluster.js';
 import type { Case } from './fields.js';
 import { recordSeries, type Outage, type Series } from './figures.js';
 import { cutPower, cutSyncLink, hangProcess, HUNG_PROCESSES, type HungProcess, type Round } from './round.js';
@@ -31,6 +30,7 @@ const PARTS = [
   'outage-primary',
   'outage-busy',
   'outage-hang',
+  'outage-large',
   'outage-shared',
   'outage-sync-link',
   'outage-fast',
@@ -38,6 +38,11 @@ const PARTS = [
   'outage-saturation',
 ] as const;
 type Part = (typeof PARTS)[number];
+/** The parts that need a cluster of their own, because they have another guest. */
+const OTHER_GUESTS = [
+  { part: 'outage-large', kind: 'large', title: 'a large guest' },
+  { part: 'outage-shared', kind: 'shared', title: 'a shared disk' },
+] as const;
 const LAYOUT_NAMES = LAYOUTS.map(({ name }) => name);
 
 /** The names for `--only` and `--skip`. */
@@ -86,11 +91,12 @@ class OutageRun {
       await this.#attempt(layout.title, parts, () =>
         this.#on(layout, '', (cluster) => this.#compare(cluster, layout.title, parts)),
       );
-      const shared = (['outage-shared'] as const).filter((part) => this.#selects(part));
-      const title = `${layout.title} with a shared disk`;
-      await this.#attempt(title, shared, () =>
-        this.#on(layout, '-shared', (cluster) => this.#compare(cluster, title, shared), 'shared'),
-      );
+      for (const { part, kind, title: guest } of OTHER_GUESTS.filter(({ part }) => this.#selects(part))) {
+        const title = `${layout.title} with ${guest}`;
+        await this.#attempt(title, [part], () =>
+          this.#on(layout, `-${kind}`, (cluster) => this.#compare(cluster, title, [part]), kind),
+        );
+      }
     }
     if (layouts.length > 0 && this.#selects('outage-saturation'))
       await this.#attempt('CPU saturation', ['outage-saturation'], () => this.#saturate(layouts));
@@ -127,12 +133,12 @@ class OutageRun {
     { name, options }: Layout,
     suffix: string,
     work: (cluster: OutageCluster) => Promise<void>,
-    disk: DiskMode = 'replicated',
+    kind: GuestKind = 'small',
   ) {
     const { pacemaker } = this.#wanted;
     const debian = pacemaker === '3.0' ? 'trixie' : undefined;
     this.#reporter.say('starting a cluster with one guest');
-    return OutageCluster.with(`${name}${suffix}-${pacemaker}`, { ...options, debian, disk }, work);
+    return OutageCluster.with(`${name}${suffix}-${pacemaker}`, { ...options, debian, kind }, work);
   }
 
   async #compare(cluster: OutageCluster, title: string, parts: readonly Part[]): Promise<void> {
@@ -191,6 +197,11 @@ class OutageRun {
       await cluster.tune();
       await this.#compareHangs(cluster, title, 'idle');
       await this.#compareHangs(cluster, title, 'busy');
+    }
+    if (parts.includes('outage-large')) {
+      await cluster.tune();
+      const count = Math.ceil(settings.outage_rounds / 2);
+      await measure('large', count, (index) => losePrimary(cluster, index, count));
     }
     if (parts.includes('outage-shared')) {
       await cluster.tune('--failover-journal');

@@ -8,7 +8,7 @@ import { PROJECT } from '../../lab/project.js';
 import { readDomain } from '../../fixtures/read-domain.js';
 
 /** A device costs more per checkpoint once its driver is active. */
-const MODULES = 'ahci,xhci-pci,usbhid,hid-generic,virtio_console';
+export const MODULES = 'ahci,xhci-pci,usbhid,hid-generic,virtio_console';
 
 /** Keeps the kernel, vCPUs, memory, network and disk image of `spec`. Without an image, both hosts share the raw image `disk`. */
 export async function withLayout(spec: EngineSpec, layout: string, disk: string): Promise<EngineSpec> {

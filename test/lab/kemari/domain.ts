@@ -39,11 +39,19 @@ function diskXml({ source, format = 'raw' }: DiskOptions): string {
 }
 
 /**
- * Returns the test guest's domain XML in the format of virsh dumpxml. Linux implies `no_timer_check` under KVM. Under
+ * Returns the elements of `<os>` that boot VM `number`. Linux implies `no_timer_check` under KVM. Under
  * TCG, a busy host can make that check fail.
  */
+export function directBootXml(number: number, parameters: string, kernel = GUEST_KERNEL): string {
+  return `<kernel>${kernel}</kernel>
+    <initrd>${GUEST_INITRD}</initrd>
+    <cmdline>console=ttyS0 quiet panic=-1 no_timer_check kemari.ip=${guestAddress(number)}/24 ${parameters}</cmdline>`;
+}
+
+/** Returns the test guest's domain XML in the format of virsh dumpxml. */
 export function domainXml(options: DomainOptions = {}): string {
-  const { number = 1, dirty_pages_per_second = 0, memory_mib = 256, kernel = GUEST_KERNEL, disk } = options;
+  const { number = 1, dirty_pages_per_second = 0, memory_mib = 256, kernel, disk } = options;
+  const parameters = `kemari.dirty=${dirty_pages_per_second}${disk?.has_system ? ' kemari.root=/dev/vda' : ''}`;
   return `<domain type='kvm'>
   <name>vm${number}</name>
   <uuid>6f1c1d2e-3a4b-4c5d-8e6f-7a8b9c0d1e${(0x2e + number).toString(16)}</uuid>
@@ -51,9 +59,7 @@ export function domainXml(options: DomainOptions = {}): string {
   <vcpu placement='static'>1</vcpu>
   <os>
     <type arch='x86_64' machine='pc-i440fx-7.2'>hvm</type>
-    <kernel>${kernel}</kernel>
-    <initrd>${GUEST_INITRD}</initrd>
-    <cmdline>console=ttyS0 quiet panic=-1 no_timer_check kemari.ip=${guestAddress(number)}/24 kemari.dirty=${dirty_pages_per_second}${disk?.has_system ? ' kemari.root=/dev/vda' : ''}</cmdline>
+    ${directBootXml(number, parameters, kernel)}
   </os>
   <features>
     <acpi/>

@@ -32,7 +32,7 @@ done
 if mountpoint -q /var/log/kemari; then
 	mount --mkdir -t tmpfs -o size=64m,mode=755 tmpfs /run/kemari
 fi
-cp "$disk/../scrub-rate" /run/scrub-rate
+cp "$disk/../pacemaker.env" /run/pacemaker.env
 # Give all processes on the node an adjustable wall clock.
 if [ -e "$disk/../wall-clock.so" ]; then
 	echo 0 >/run/clock

@@ -4,11 +4,11 @@
 export PCMK_logfile=/var/log/pacemaker/pacemaker.log PCMK_logfacility=none HA_LOGFACILITY=none
 # systemd would not pass this variable from the caller. It slows down every action.
 unset NODE_EXTRA_CA_CERTS
-# A site sets this variable in /etc/default/pacemaker.
+# A site sets these variables in /etc/default/pacemaker.
 unset KEMARI_SCRUB_RATE
-if [ -s /run/scrub-rate ]; then
-	KEMARI_SCRUB_RATE=$(</run/scrub-rate)
-	export KEMARI_SCRUB_RATE
+if [ -s /run/pacemaker.env ]; then
+	mapfile -t variables </run/pacemaker.env
+	export "${variables[@]?}"
 fi
 # A test machine usually has too few CPUs for the encoding workers that a server starts.
 export KEMARI_WORKERS=2
