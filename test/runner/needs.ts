@@ -2,6 +2,7 @@
 import { select as selectBulk } from '../bench/bulk/selection.js';
 import { select } from '../bench/heavy/selection.js';
 import { select as selectLarge, type Part as LargePart } from '../bench/large/selection.js';
+import { selects as selectsOutage } from '../bench/outage/selection.js';
 import { hasKvm } from '../host-vm/host-vm.js';
 import { hostVmKernel } from './select.js';
 import { CLUSTER, NBD_CLIENTS, QUORUM_DEVICE, type Suite } from './suites.js';
@@ -190,9 +191,12 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
         return withGuests(packages, ['build', 'last-release'], memory_mib);
       }
       if (args.includes('--outage')) {
+        const skip = args.filter((_, index) => args[index - 1] === '--skip');
+        // Two copies of a guest of 4.5 GiB, or ten small guests.
+        const memory_mib = selectsOutage({ only: onlyOf(args), skip }, 'outage-large') ? 11_300 : 7000;
         return args.includes('3.0')
-          ? withGuests(bootstrap, ['build', 'guest-disk', 'debian-13'], 7000)
-          : withGuests([...bootstrap, ...QUORUM_DEVICE], ['build', 'guest-disk'], 7000);
+          ? withGuests(bootstrap, ['build', 'guest-disk', 'debian-13'], memory_mib)
+          : withGuests([...bootstrap, ...QUORUM_DEVICE], ['build', 'guest-disk'], memory_mib);
       }
       if (args.includes('--heavy')) return heavyNeeds(args);
       if (args.includes('--large')) return largeNeeds(args);

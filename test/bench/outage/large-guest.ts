@@ -15,6 +15,8 @@ const [VCPUS, POOL_MIB, SYSTEM_MIB] = [4, 4096, 512];
 /** Each request changes this many scattered pages. A pause follows each reply. */
 const [TOUCHED_PAGES, PAUSE_S] = [500, 0.05];
 const IMAGE = '/var/lib/vm1.img';
+/** An exit code of the writer's script. */
+const WRONG_CHECKSUM = 3;
 
 async function largeDomainXml(): Promise<string> {
   const layout = await readFile(join(PROJECT, 'test/bench/layouts/virt-install.xml'), 'utf8');
@@ -47,21 +49,25 @@ export async function createLargeGuest(lab: Lab): Promise<ProtectedGuest> {
 /** Starts writes all over the guest's RAM. Returns the function that ends them, and then checks the RAM and the strategy. */
 export async function scatterWrites(guest: ProtectedGuest): Promise<() => Promise<void>> {
   const { lab } = guest;
+  const readReply = `read -rt ${WAIT.timeout_ms / 1000} _ number <&3`;
   // The status of `read` is above 128 after its timeout, and 1 when the input has ended.
   const script = `
     while read -rt ${PAUSE_S} || (($? > 128)); do
       echo touch ${POOL_MIB} ${TOUCHED_PAGES} >&3
-      read -r _ written <&3
-      ((written > 0)) || exit
+      ${readReply}
+      ((number > 0))
     done
     echo verify >&3
-    [ "$(head -1 <&3)" = 'verify 1' ]`;
+    ${readReply}
+    ((number == 1)) || exit ${WRONG_CHECKSUM}`;
   const { child } = await lab.client.start(withConnection(guest, script));
   return async () => {
     child.stdin.end();
-    if ((await child).failed)
-      throw new Error("the writer's connection broke, or the guest's RAM does not match its checksum");
+    const { failed, exitCode } = await child;
+    if (exitCode === WRONG_CHECKSUM) throw new Error("the guest's RAM does not match its checksum");
+    if (failed) throw new Error('the guest stopped answering the client that makes it write');
     const hasStrategy = `grep -qz '^KEMARI_TRACKER_STRATEGY=kvm$' /proc/$(pidof -s kemari-engine)/environ`;
-    await lab.node(await guest.primary()).run(['bash', '-c', hasStrategy]);
+    const { exit_code } = await lab.exec(await guest.primary(), ['bash', '-c', hasStrategy]);
+    if (exit_code !== 0) throw new Error('the engine did not inherit KEMARI_TRACKER_STRATEGY from Pacemaker');
   };
 }

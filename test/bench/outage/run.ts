@@ -12,6 +12,7 @@ import { OutageCluster, type GuestKind } from './cluster.js';
 import type { Case } from './fields.js';
 import { recordSeries, type Outage, type Series } from './figures.js';
 import { cutPower, cutSyncLink, hangProcess, HUNG_PROCESSES, type HungProcess, type Round } from './round.js';
+import { PARTS, selects, type Part } from './selection.js';
 
 interface Layout {
   readonly name: string;
@@ -25,19 +26,6 @@ const LAYOUTS: readonly Layout[] = [
   { name: 'outage-qdevice', title: 'two nodes', options: { qdevice: true }, last_part: 'outage-ten-vms' },
   { name: 'outage-three-nodes', title: 'three nodes', options: { nodes: 3 }, last_part: 'outage-fast' },
 ];
-const PARTS = [
-  'outage-secondary',
-  'outage-primary',
-  'outage-busy',
-  'outage-hang',
-  'outage-large',
-  'outage-shared',
-  'outage-sync-link',
-  'outage-fast',
-  'outage-ten-vms',
-  'outage-saturation',
-] as const;
-type Part = (typeof PARTS)[number];
 /** The parts that need a cluster of their own, because they have another guest. */
 const OTHER_GUESTS = [
   { part: 'outage-large', kind: 'large', title: 'a large guest' },
@@ -48,7 +36,7 @@ const LAYOUT_NAMES = LAYOUTS.map(({ name }) => name);
 /** The names for `--only` and `--skip`. */
 export const OUTAGE: readonly string[] = [...PARTS, ...LAYOUT_NAMES];
 
-/** With these limits, the losses of a primary on Pacemaker 3.0 with replicated disks add up to 20. */
+/** With these limits, the losses of a primary on Pacemaker 3.0 with small guests add up to 20. */
 const ROUNDS_MAX_ON_3_0 = { outage_rounds: 6, outage_ten_vms_rounds: 2 };
 
 export async function measureOutage(wanted: Arguments, reporter: Reporter): Promise<Run> {
@@ -76,7 +64,7 @@ class OutageRun {
   }
 
   async run(): Promise<Run> {
-    const layouts = LAYOUTS.filter(({ name }) => this.#selects(name, LAYOUT_NAMES));
+    const layouts = LAYOUTS.filter(({ name }) => selects(this.#wanted, name, LAYOUT_NAMES));
     for (const layout of layouts) {
       const parts = (
         [
@@ -87,18 +75,20 @@ class OutageRun {
           'outage-sync-link',
           layout.last_part,
         ] as const
-      ).filter((part) => this.#selects(part));
+      ).filter((part) => selects(this.#wanted, part));
       await this.#attempt(layout.title, parts, () =>
         this.#on(layout, '', (cluster) => this.#compare(cluster, layout.title, parts)),
       );
-      for (const { part, kind, title: guest } of OTHER_GUESTS.filter(({ part }) => this.#selects(part))) {
+      for (const { part, kind, title: guest } of OTHER_GUESTS.filter(({ part }) =>
+        selects(this.#wanted, part),
+      )) {
         const title = `${layout.title} with ${guest}`;
         await this.#attempt(title, [part], () =>
           this.#on(layout, `-${kind}`, (cluster) => this.#compare(cluster, title, [part]), kind),
         );
       }
     }
-    if (layouts.length > 0 && this.#selects('outage-saturation'))
+    if (layouts.length > 0 && selects(this.#wanted, 'outage-saturation'))
       await this.#attempt('CPU saturation', ['outage-saturation'], () => this.#saturate(layouts));
     recordSeries(this.#results, this.#series, this.#afterSaturation);
     if (this.#busyExtra_s.length > 0)
@@ -108,12 +98,6 @@ class OutageRun {
       this.#results.figure('outage_hang_untuned_s', Math.max(...this.#untunedHangs_ms) / 1000);
     }
     return { results: this.#results, failures: this.#failures };
-  }
-
-  /** `--only` restricts the parts and the layouts independently. */
-  #selects(name: string, group: readonly string[] = PARTS): boolean {
-    const { only, skip } = this.#wanted;
-    return !skip.includes(name) && (only.includes(name) || !only.some((one) => group.includes(one)));
   }
 
   async #attempt(title: string, parts: readonly Part[], work: () => Promise<void>): Promise<void> {

@@ -4,8 +4,8 @@
 export PCMK_logfile=/var/log/pacemaker/pacemaker.log PCMK_logfacility=none HA_LOGFACILITY=none
 # systemd would not pass this variable from the caller. It slows down every action.
 unset NODE_EXTRA_CA_CERTS
-# A site sets these variables in /etc/default/pacemaker.
-unset KEMARI_SCRUB_RATE
+# The cluster's settings provide these variables, as /etc/default/pacemaker does on a host.
+unset KEMARI_SCRUB_RATE KEMARI_TRACKER_STRATEGY
 if [ -s /run/pacemaker.env ]; then
 	mapfile -t variables </run/pacemaker.env
 	export "${variables[@]?}"
